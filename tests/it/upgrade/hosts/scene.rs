@@ -81,17 +81,17 @@ impl Scene {
     }
 
     pub(super) fn upgrade(&self, name: &str) -> Result<()> {
-        self.install(name, "apt-get install --yes /mnt/new.deb")
+        self.hosts.host(name)?.run("apt-get install --yes /mnt/new.deb")?;
+        self.is_ready(name)
     }
 
     pub(super) fn downgrade(&self, name: &str) -> Result<()> {
-        self.install(name, "apt-get install --yes --allow-downgrades /mnt/old.deb")
+        self.hosts.host(name)?.run("apt-get install --yes --allow-downgrades /mnt/old.deb").map(drop)
     }
 
-    fn install(&self, name: &str, command: &str) -> Result<()> {
-        let host = self.hosts.host(name)?;
-        host.run(command)?;
-        is_healthy(host)?;
+    /// Waits until an administrator would go on with the next host.
+    pub(super) fn is_ready(&self, name: &str) -> Result<()> {
+        is_healthy(self.hosts.host(name)?)?;
         resolves(&self.peers)
     }
 }

@@ -82,10 +82,26 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
     scene.probes.expect_no_fault("the preparation")?;
     for name in &backwards {
         scene.downgrade(name)?;
+        if *name == "a1" {
+            the_applied_policy_wins(scene)?;
+        }
+        scene.is_ready(name)?;
         scene.probes.expect_only(&format!("the way back of {name}"), |fault| is_0_2 && fault.is_announced_for_0_2())?;
         scene.probes.expect_no_fault(&format!("the time after the way back of {name}"))?;
     }
     scene.peers.get("client").gets_no_answer(scene.peers.get("late").at(false, PORT))
+}
+
+/// 0.2.0 reports the file that loses, as the preparation has said.
+fn the_applied_policy_wins(scene: &Scene) -> Result<()> {
+    let a1 = scene.hosts.host("a1")?;
+    if scene.release == V0_2 {
+        says(a1, "causeway status || true", |printed| printed.contains("web.yaml"))?;
+    } else {
+        scene.is_ready("a1")?;
+    }
+    scene.peers.get("client").gets_no_answer(scene.peers.get("late").at(false, PORT))?;
+    a1.run("rm /etc/causeway/manifests/web.yaml").map(drop)
 }
 
 /// The changes that the command lists are the only ones, and open connections keep their ways.
@@ -95,7 +111,7 @@ pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
     }
     scene.probes.expect_no_fault("the second upgrade")?;
     // What has kept it in force under 0.2.0 must not do so now.
-    scene.hosts.host("a1")?.run("rm /etc/causeway/manifests/web.yaml; causeway delete cnp late")?;
+    scene.hosts.host("a1")?.run("causeway delete cnp late")?;
     let late = scene.peers.get("late").at(false, PORT);
     wait_until("the deleted policy is gone", WITHIN, || scene.peers.get("client").gets_an_answer(late))?;
     let listed = scene.hosts.host("a1")?.run("causeway defaults")?;

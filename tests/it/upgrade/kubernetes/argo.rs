@@ -1,7 +1,7 @@
 //! Applies the chart as Argo CD does: it renders without a cluster, applies all objects, and deletes those that are gone.
 
 use anyhow::Result;
-use serde_json::{Value, json};
+use serde_json::Value;
 use testbed::kubernetes::{CHART, Cluster};
 
 use super::scene::save;
@@ -33,7 +33,8 @@ impl Rendering {
 
     pub(super) fn sync(&self, cluster: &Cluster, former: &Self) -> Result<()> {
         let kubectl = |verb: &str, objects: Vec<&Value>| {
-            let file = save(cluster, &json!({"apiVersion": "v1", "kind": "List", "items": objects}).to_string())?;
+            let documents: Vec<String> = objects.into_iter().map(Value::to_string).collect();
+            let file = save(cluster, &documents.join("\n"))?;
             cluster.kubectl(&format!("{verb} -f {file}")).map(drop)
         };
         kubectl("apply --server-side --force-conflicts --field-manager=argocd-controller", self.0.iter().collect())?;

@@ -9,6 +9,10 @@ use super::scene::{Scene, Settings, replace_agent, roll_out, save};
 use crate::upgrade::probes::What;
 use crate::upgrade::release::V0_2;
 
+/// By these options the chart names the API server and the store. That of 0.2.0 has named the same ones by variables and files.
+const WIRING: [&str; 2] = ["k8s-api-server-urls", "k8s-files"];
+const PLACER: &str = "deployment.apps/causeway-store-placer\n";
+
 fn upgrade(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&format!("apply --server-side --force-conflicts -f {CHART}/crds"))?;
     cluster.api.helm(&["upgrade", "causeway", CHART, "--reset-then-reuse-values"]).map(drop)
@@ -42,10 +46,13 @@ pub(super) fn the_others_follow_and_no_setting_changes(scene: &Scene) -> Result<
 fn has_its_settings(scene: &Scene, cluster: &Cluster) -> Result<()> {
     let name = &cluster.plan.name;
     let (before, now) = (&scene.settings[name], Settings::read(cluster)?);
-    let changed: Vec<_> = before.options.iter().filter(|(key, then)| now.options.get(*key) != Some(then)).collect();
+    let settings = before.options.iter().filter(|(key, _)| scene.release != V0_2 || !WIRING.contains(&key.as_str()));
+    let changed: Vec<_> = settings.filter(|(key, then)| now.options.get(*key) != Some(then)).collect();
     ensure!(changed.is_empty(), "in {name}, these options have changed: {changed:?}");
     ensure!(now.options["defaults-of"] == scene.release.version, "{name}: {}", now.options["defaults-of"]);
-    ensure!(now.workloads == before.workloads, "{name} had\n{}and has\n{}", before.workloads, now.workloads);
+    // The chart of 0.2.0 has itself chosen the store's node.
+    let has = if scene.release == V0_2 { now.workloads.replace(PLACER, "") } else { now.workloads };
+    ensure!(has == before.workloads, "{name} had\n{}and has\n{has}", before.workloads);
     ensure!(!now.authorities.is_empty() && now.authorities == before.authorities, "{name} has other authorities");
     scene.causeway(cluster, "status --wait").map(drop)
 }
