@@ -5,6 +5,7 @@ use crate::{
     addr::Address,
     flow_cache::{self, Uncounted},
     kernel::{Kernel, KernelError, Pair, Pinned},
+    sweep::sweep,
     sys,
 };
 use ebpf_abi::{Addr4, Addr6, CtEntry, CtFlags, CtKey, CtScope, Plain, tick_shift};
@@ -146,17 +147,8 @@ fn delete_where(
     map: MapId,
     condition: impl Fn(&[u8], &CtEntry) -> bool,
 ) -> Result<Collected, KernelError> {
-    let rows = kernel.dump(map)?;
-    let total = rows.len();
-    let keys: Vec<Vec<u8>> = rows
-        .into_iter()
-        .filter(|(key, value)| read_entry(value).is_some_and(|entry| condition(key, &entry)))
-        .map(|(key, _)| key)
-        .collect();
-    if !keys.is_empty() {
-        kernel.delete(map, &keys)?;
-    }
-    Ok(Collected { live: total - keys.len(), deleted: keys.len() })
+    let swept = sweep(kernel, map, |key, value| read_entry(value).is_some_and(|entry| condition(key, &entry)))?;
+    Ok(Collected { live: swept.kept.len(), deleted: swept.deleted.len() })
 }
 
 /// A later version only appends fields.

@@ -48,6 +48,7 @@ mod resized_maps;
 mod return_path;
 mod routes;
 mod socket_lb;
+mod sweep;
 mod sys;
 pub mod tunnel;
 mod uplinks;

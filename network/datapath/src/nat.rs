@@ -5,6 +5,7 @@ use crate::{
     addr::Address,
     conntrack::{Collected, Now},
     kernel::{Kernel, KernelError},
+    sweep::sweep,
 };
 use ebpf_abi::{Addr4, Addr6, CtKey, CtScope, NatEntry, Plain};
 use std::net::IpAddr;
@@ -32,7 +33,6 @@ pub fn delete_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr]) -> Result<usize
     Ok(found.as_flattened().iter().map(|part| part.deleted).sum())
 }
 
-/// Decides by the addresses of an entry, and the tick at which it expires.
 /// The same for addresses that the node has lost, but not for TCP: a connection may go on if its address comes back. Other flows
 /// would never end, and get another address now.
 ///
@@ -44,6 +44,7 @@ pub(crate) fn delete_datagram_flows_of(kernel: &mut impl Kernel, ips: &[IpAddr])
     delete_from::<Addr6>(kernel, MapId::NatAny6, &condition, &mut found)
 }
 
+/// Decides by the addresses of an entry, and the tick at which it expires.
 type Condition<'a> = &'a dyn Fn([IpAddr; 4], u32) -> bool;
 
 fn delete_where(kernel: &mut impl Kernel, condition: Condition<'_>) -> Result<NatCollected, KernelError> {
@@ -67,16 +68,14 @@ where
     CtKey<A>: Plain,
     NatEntry<A>: Plain,
 {
-    let doomed = |(key, value): (Vec<u8>, Vec<u8>)| {
-        let (from, NatEntry { to, lifetime, .. }) = (CtKey::<A>::from_bytes(&key)?, NatEntry::<A>::from_bytes(&value)?);
-        let goes = condition([from.saddr, from.daddr, to.saddr, to.daddr].map(A::ip), lifetime);
-        let Collected { live, deleted } = &mut found[usize::from(from.scope == CtScope::IN)];
-        *(if goes { deleted } else { live }) += 1;
-        goes.then_some(key)
+    let is_over = |key: &[u8], value: &[u8]| {
+        CtKey::<A>::from_bytes(key).zip(NatEntry::<A>::from_bytes(value)).is_some_and(|(from, entry)| {
+            condition([from.saddr, from.daddr, entry.to.saddr, entry.to.daddr].map(A::ip), entry.lifetime)
+        })
     };
-    let keys: Vec<_> = kernel.dump(map)?.into_iter().filter_map(doomed).collect();
-    if !keys.is_empty() {
-        kernel.delete(map, &keys)?;
-    }
+    let direction = |key: &[u8]| usize::from(CtKey::<A>::from_bytes(key).is_some_and(|key| key.scope == CtScope::IN));
+    let swept = sweep(kernel, map, is_over)?;
+    swept.kept.iter().for_each(|key| found[direction(key)].live += 1);
+    swept.deleted.iter().for_each(|key| found[direction(key)].deleted += 1);
     Ok(())
 }
