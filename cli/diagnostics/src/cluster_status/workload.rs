@@ -6,6 +6,9 @@ use cli_support::kubernetes::items;
 use serde::Serialize;
 use serde_json::Value;
 
+/// No upgrade replaces the pods of this DaemonSet, because that would cut their nodes off.
+const STAYS: &str = "causeway-wireguard";
+
 #[derive(Serialize)]
 pub(super) struct Workload {
     pub(super) kind: &'static str,
@@ -72,6 +75,9 @@ impl Workload {
                 .add(&name, "it has no pods: look at its replicas, node selector and tolerations".to_owned());
         } else if available < possible {
             workload.errors.add(&name, format!("{} of {desired} pods are not ready", desired - available));
+        } else if updated < all && name == STAYS {
+            let advice = "delete each of the others while its node is drained";
+            workload.notices.add(&name, format!("{updated} of {all} pods are new: {advice}"));
         } else if updated < all {
             workload.errors.add(&name, format!("it is being rolled out: {updated} of {all} pods are new"));
         } else if possible < desired {

@@ -29,6 +29,14 @@ fn ready_pods_of_an_older_version_are_not_enough() {
     assert!(Report::new(Vec::new(), None).first_problem(true).unwrap().starts_with("causeway: it does not exist"));
 }
 
+/// Regression: after an upgrade, `status --wait` waited for pods that nothing replaces.
+#[test]
+fn older_pods_of_wireguard_are_named_and_not_waited_for() {
+    let report = report(json!({"metadata": {"name": "causeway-wireguard"}, "status": {"updatedReplicas": 0}}), &[]);
+    assert_eq!(report.first_problem(false), None);
+    assert!(report.text(false).contains("drained"));
+}
+
 #[test]
 fn a_second_operator_on_one_node_is_not_waited_for() {
     let pending = [json!({"metadata": {"name": "b"}, "status": {"phase": "Pending"}})];
