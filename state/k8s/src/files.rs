@@ -9,6 +9,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use model::Rule;
+
 use crate::finding::Finding;
 use crate::source::ObjectEvent;
 use crate::{Document, Object, ObjectKey, ParseOptions, Reading, Verdict, is_applied, parse};
@@ -143,7 +145,8 @@ impl Files {
         let Some(file) = self.files.get(name) else { return Vec::new() };
         let elsewhere = |key: &ObjectKey| {
             let other = self.file_in_force(key).filter(|other| *other != name)?;
-            Some(Finding::overridden(key, other))
+            let winner = self.files.get(other)?.objects.get(key)?;
+            Some(Finding::overridden(key, other, are_different_policies(&file.objects[key], winner)))
         };
         file.findings.iter().cloned().chain(file.objects.keys().filter_map(elsewhere)).collect()
     }
@@ -192,6 +195,15 @@ impl Files {
             .iter()
             .max_by(|a, b| is_applied(a).cmp(&is_applied(b)).then_with(|| a.split('/').cmp(b.split('/'))))
     }
+}
+
+/// Where a rule stands makes no difference.
+fn are_different_policies(one: &Object, other: &Object) -> bool {
+    let (Object::Policy(one), Object::Policy(other)) = (one, other) else { return false };
+    let is_same = |(one, other): (&Arc<Rule>, &Arc<Rule>)| {
+        Rule { resource: other.resource.clone(), ..Rule::clone(one) } == **other
+    };
+    one.len() != other.len() || !one.iter().zip(other).all(is_same)
 }
 
 #[cfg(test)]

@@ -93,12 +93,13 @@ impl Finding {
         Self { key: Some(key.clone()), ..Self::new(Some(document.line), why) }
     }
 
-    /// Another file has the same object, and wins.
-    pub(crate) fn overridden(key: &ObjectKey, file: &str) -> Self {
+    /// Another file has the same object, and wins. A policy that loses to an applied one may be the stricter.
+    pub(crate) fn overridden(key: &ObjectKey, file: &str, is_other_policy: bool) -> Self {
         if crate::is_applied(file) {
-            let why = "the version of `causeway apply` counts, and this one does not: remove it here".to_owned();
+            let why =
+                "the version of `causeway apply` counts, and this one does not: apply it, or remove it here".to_owned();
             let cause = Some("files have objects that were applied");
-            return Self { key: Some(key.clone()), cause, degrades: false, ..Self::new(None, why) };
+            return Self { key: Some(key.clone()), cause, degrades: is_other_policy, ..Self::new(None, why) };
         }
         let why =
             format!("{file} has it too and counts, for it comes later by name, as with `kubectl apply`: remove one");

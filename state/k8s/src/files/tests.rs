@@ -128,6 +128,20 @@ fn of_two_files_with_one_object_the_last_by_name_counts() {
     assert_ne!(bench.objects, edited, "the copy is what is left");
 }
 
+/// Regression: an upgrade replaced a policy that had been tightened under 0.2.0, and the status said OK.
+#[test]
+fn a_policy_that_loses_to_another_applied_one_degrades() {
+    let mut bench = Bench::new();
+    bench.put("applied:p", &format!("{POLICY}{CLOSED}"));
+    let mut degrades = |spec: &str| {
+        bench.put("p.yaml", &format!("# mine\n{POLICY}{spec}"));
+        let [finding] = &bench.files.findings(&"p.yaml".into())[..] else { panic!("not one finding") };
+        finding.alarm("p.yaml").degrades
+    };
+    assert!(!degrades(CLOSED));
+    assert!(degrades("spec: {endpointSelector: {}, ingress: [{}], egress: [{}]}\n"));
+}
+
 #[test]
 fn an_object_that_stands_twice_in_a_file_is_the_last() {
     let mut bench = Bench::new();
