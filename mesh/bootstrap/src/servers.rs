@@ -78,7 +78,8 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         return Ok((token, false));
     }
     let options = files::read(&layout.store())?.with_context(|| format!("{} is missing", layout.store().display()))?;
-    let lacks_peers = !options.contains("peer-transport-security:");
+    // The way back to 0.2.0 has left them as comments.
+    let lacks_peers = !options.lines().any(|line| !line.starts_with('#') && line.contains("peer-transport-security"));
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
