@@ -23,7 +23,7 @@ cni.uninstall:
   since: 0.3.0
   before: true
   default: false
-  change: "`helm uninstall` no longer cleans the nodes"
+  change: "`helm uninstall` leaves the network of running pods intact"
 hostPort.enabled:
   since: 0.3.0
   before: false
