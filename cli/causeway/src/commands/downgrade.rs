@@ -3,17 +3,20 @@
 mod applied;
 mod chart;
 mod host;
+mod marked_lines;
 mod options_file;
 mod store;
 mod store_files;
+mod undo;
 
 use std::process::ExitCode;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use cli_support::kubernetes;
 use cli_support::output::{print, visible};
 use model::{Defaults, Release};
 
+pub(crate) use self::store_files::data_dir;
 use super::defaults::changes::{Change, Options};
 use super::host::Host;
 
@@ -22,11 +25,17 @@ use super::host::Host;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The release that is going to run: 0.2.0 or 0.3.0
-    #[arg(value_name = "RELEASE", value_parser = older)]
-    release: Defaults,
+    #[arg(value_name = "RELEASE", value_parser = older, required_unless_present_any = ["undo", "unprepared"])]
+    release: Option<Defaults>,
     /// Accept what is lost
     #[arg(long, short)]
     force: bool,
+    /// Turn on again what an earlier run has turned off on this host
+    #[arg(long, conflicts_with_all = ["release", "force"])]
+    undo: bool,
+    /// For the package's script: 0.2.0 is being installed
+    #[arg(long, hide = true, conflicts_with_all = ["release", "force", "undo"])]
+    unprepared: bool,
     #[command(flatten)]
     host: Host,
     #[command(flatten)]
@@ -42,22 +51,29 @@ const OPENED_IN_0_2: &str = "PODS BECOME OPEN: with policy-on-unsupported=open, 
     listener or authentication. Set it to closed first, and such rules allow nothing";
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
-    if args.kubernetes.is_given() {
-        let cluster = args.kubernetes.cluster().await?;
-        let plan = chart::Plan::read(&cluster, args.release).await?;
-        args.announce(&plan.losses)?;
-        plan.carry_out(&cluster).await?;
-    } else {
-        let plan = host::Plan::read(&args.host, args.release).await?;
-        args.announce(&plan.losses)?;
-        plan.carry_out(&args.host).await?;
+    match args.release {
+        Some(release) if args.kubernetes.is_given() => {
+            let cluster = args.kubernetes.cluster().await?;
+            let plan = chart::Plan::read(&cluster, release).await?;
+            args.announce(release, &plan.losses)?;
+            plan.carry_out(&cluster).await?;
+        }
+        Some(release) => {
+            let plan = host::Plan::read(&args.host, release).await?;
+            args.announce(release, &plan.losses)?;
+            plan.carry_out(&args.host).await?;
+        }
+        None if args.kubernetes.is_given() => {
+            bail!("--undo is for plain hosts: `helm rollback` to the revision before the preparation undoes it")
+        }
+        None if args.unprepared => applied::keep_unprepared(&args.host.layout())?,
+        None => tokio::task::block_in_place(|| undo::run(&args.host))?,
     }
     Ok(ExitCode::SUCCESS)
 }
 
 impl Args {
-    fn announce(&self, losses: &[String]) -> Result<()> {
-        let release = self.release;
+    fn announce(&self, release: Defaults, losses: &[String]) -> Result<()> {
         if losses.is_empty() {
             return print(&format!("Nothing is lost on the way to {release}.\n"));
         }

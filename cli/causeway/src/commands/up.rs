@@ -54,10 +54,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     };
     if args.force_new_cluster {
         anyhow::ensure!(layout.store().exists(), "this host has no store: run the command on a server");
+        let data = super::downgrade::data_dir(&layout)?;
         tokio::task::block_in_place(|| {
             bootstrap::disable("causeway-store")?;
-            kvstore_server::force_new_cluster(&layout.store_data)
-                .with_context(|| format!("recover the store in {}", layout.store_data.display()))
+            kvstore_server::force_new_cluster(&data).with_context(|| format!("recover the store in {}", data.display()))
         })?;
         eprintln!(
             "this host's member is now the only one of the store; run `causeway leave --force` on other servers that return"

@@ -4,16 +4,21 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use api::paths;
+use bootstrap::Layout;
 use cli_support::output::print;
 use model::Defaults;
+use serde_json::json;
 
-use super::options_file::{OptionsFile, SET_ASIDE};
+use super::marked_lines::MarkedFile;
+use super::options_file::{self, OptionsFile};
+use super::store_files::StoreOptions;
 use super::{FLOWS_IN_0_2, applied, other_defaults, store, store_files, warn_of_open_pods};
 use crate::commands::defaults::changes::{self, Options};
 use crate::commands::host::Host;
 
-/// The processes that have a file of options beside `cluster.yaml`.
-const PROCESSES: [&str; 3] = ["agent", "operator", "apiserver"];
+const NO_JOINS: &str = "No host can join, because the join server of 0.2.0 knows no etcd of yours";
+const HOW_TO_UNDO: &str =
+    "After the next upgrade, `causeway prepare-downgrade --undo` brings options and defaults back";
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -40,7 +45,8 @@ pub(super) struct Plan {
     /// `cluster.yaml` comes first.
     files: Vec<OptionsFile>,
     applied: Option<applied::Plan>,
-    store_files: Vec<store_files::Edit>,
+    /// Those of the store and of its clients.
+    store_files: Option<[MarkedFile; 2]>,
     store: Option<store::Plan>,
     pub(super) losses: Vec<String>,
 }
@@ -52,8 +58,8 @@ impl Plan {
             bootstrap::membership(&layout)?.is_some(),
             "this host is in no cluster; for Kubernetes, give --context"
         );
-        let paths = [layout.cluster()].into_iter().chain(PROCESSES.map(|process| layout.process(process)));
-        let files = paths.map(|path| OptionsFile::read(&path, target)).collect::<Result<_>>()?;
+        let read = |path: std::path::PathBuf| OptionsFile::read(&path, target);
+        let files = options_file::paths(&layout).into_iter().map(read).collect::<Result<_>>()?;
         let present = bootstrap::remembered_defaults(&layout)?;
         let options = Options(bootstrap::options_of(&layout, "agent")?);
         let losses = other_defaults(present, target, |older, newer| Ok(changes::of_agents(older, newer, &options)))?;
@@ -62,53 +68,73 @@ impl Plan {
             has_other_defaults: present != target,
             files,
             applied: None,
-            store_files: Vec::new(),
+            store_files: None,
             store: None,
             losses,
         };
         if target == Defaults::V0_2 {
             plan.losses.push(FLOWS_IN_0_2.to_owned());
-            plan.end_envoy(host, &options).await;
-            let manifests = options.0.get("k8s-manifests").map(String::as_str);
-            plan.applied = applied::Plan::read(&bootstrap::lib_dir(&layout)?, manifests)?;
+            plan.end_envoy(host, &options).await?;
+            plan.applied = applied::Plan::of_host(&layout)?;
             plan.losses.extend(plan.applied.as_ref().map(applied::Plan::loss));
-            plan.store_files = store_files::Edit::all(&layout)?;
-            plan.losses.extend(plan.store_files.iter().filter_map(|edit| edit.loss.clone()));
-            plan.store = store::Plan::read(&layout).await?;
-            plan.losses.extend(plan.store.as_ref().map(|_| store::Plan::loss(&layout)));
+            plan.read_store(&layout).await?;
         }
         plan.losses.extend(plan.files.iter().flat_map(losses_of));
+        if plan.has_other_defaults {
+            plan.files[0].file.set_on_undo("defaults-of", &json!(present.to_string()));
+        }
         if target == Defaults::V0_2 {
             warn_of_open_pods(&mut plan.losses, &options);
         }
         Ok(plan)
     }
 
+    async fn read_store(&mut self, layout: &Layout) -> Result<()> {
+        let options = StoreOptions::of(MarkedFile::read(&layout.store())?)?;
+        self.losses.extend(options.loss);
+        if options.had_peers {
+            let store = store::Plan::read(layout).await?;
+            self.losses.push(store.loss());
+            self.store = Some(store);
+        }
+        self.losses.extend(layout.has_own_etcd().then(|| NO_JOINS.to_owned()));
+        self.store_files = Some([options.file, store_files::client_options(layout)?]);
+        Ok(())
+    }
+
     /// Envoy outlives its agent, and 0.2.0 would never end it.
-    async fn end_envoy(&mut self, host: &Host, options: &Options) {
+    async fn end_envoy(&mut self, host: &Host, options: &Options) -> Result<()> {
         let socket = options.0.get("socket-path").map_or(paths::SOCKET, String::as_str);
         let folder = envoy::Folder::beside(socket.as_ref());
-        if tokio::time::timeout(host.wait, envoy::admin::get(&folder, "/server_info")).await.is_ok_and(|it| it.is_ok())
+        if tokio::time::timeout(host.wait, envoy::admin::get(&folder, "/server_info"))
+            .await
+            .is_ok_and(|answer| answer.is_ok())
         {
-            self.files[0].add("enable-l7-proxy", "false");
+            self.files[0].file.set("enable-l7-proxy", &json!(false))?;
             self.losses.push("Envoy ends, so ports with rules for HTTP or TLS allow nothing".to_owned());
         }
+        Ok(())
     }
 
     pub(super) async fn carry_out(self, host: &Host) -> Result<()> {
         let layout = host.layout();
-        if let Some(store) = &self.store {
-            store.carry_out(&layout).await?;
+        if let Some((store, [options, _])) = self.store.as_ref().zip(self.store_files.as_ref()) {
+            store.carry_out(&layout, options).await?;
         }
-        self.store_files.iter().try_for_each(store_files::Edit::carry_out)?;
-        self.applied.iter().try_for_each(applied::Plan::carry_out)?;
-        self.files.iter().filter(|file| file.changes()).try_for_each(OptionsFile::write)?;
+        match &self.applied {
+            Some(applied) => applied.carry_out()?,
+            // 0.3.0 would find each applied object twice.
+            None => applied::remove_link(&layout)?,
+        }
+        let files = || self.files.iter().map(|options| &options.file).chain(self.store_files.iter().flatten());
+        files().try_for_each(MarkedFile::write)?;
         bootstrap::remember_defaults(&layout, self.target)?;
         if self.target == Defaults::V0_2 {
             tokio::task::block_in_place(|| bootstrap::disable("causeway-hubble-relay"))?;
         }
-        if self.has_other_defaults || !self.store_files.is_empty() || self.files.iter().any(OptionsFile::changes) {
+        if self.has_other_defaults || files().any(MarkedFile::has_changed) {
             self.restart_agent(host).await?;
+            print(&format!("{HOW_TO_UNDO}.\n"))?;
         }
         print(&format!("This host is prepared: install the package of {}.\n", self.target))
     }
@@ -138,11 +164,9 @@ fn losses_of(file: &OptionsFile) -> Vec<String> {
             "The tunnel becomes VXLAN, so traffic is interrupted until all hosts of the mesh are prepared".to_owned(),
         );
     }
-    if file.changes() {
+    if !file.refused.is_empty() {
         let names = file.refused.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-        let what = if names.is_empty() { "is changed".to_owned() } else { format!("loses {names}") };
-        let path = file.path().display();
-        losses.push(format!("{path} {what}. After the next upgrade, move {path}.{SET_ASIDE} back"));
+        losses.push(format!("{} loses {names}", file.file.path().display()));
     }
     losses
 }

@@ -4,8 +4,9 @@ use std::path::PathBuf;
 
 use anyhow::Result;
 use bootstrap::{Layout, files};
+use serde_json::json;
 
-use super::options_file::{self, commented_out};
+use super::marked_lines::MarkedFile;
 
 /// The keys of `store.yaml` that came with 0.3.0, apart from those for peers.
 const NEW_KEYS: [&str; 10] = [
@@ -21,81 +22,89 @@ const NEW_KEYS: [&str; 10] = [
     "strict-reconfig-check",
 ];
 
-/// A change of one file.
-pub(super) struct Edit {
-    path: PathBuf,
-    change: Box<dyn Fn(&str) -> String + Send + Sync>,
+/// The keys that `causeway token --server` and `join --server` add to `store.yaml`.
+const FOR_PEERS: [&str; 6] = [
+    "initial-cluster-state",
+    "initial-cluster",
+    "listen-peer-urls",
+    "initial-advertise-peer-urls",
+    "max-learners",
+    "peer-transport-security",
+];
+
+/// `store.yaml`, without the keys that 0.2.0 refuses.
+pub(super) struct StoreOptions {
+    pub(super) file: MarkedFile,
+    pub(super) had_peers: bool,
     pub(super) loss: Option<String>,
 }
 
-impl Edit {
-    /// Those that this host needs.
-    pub(super) fn all(layout: &Layout) -> Result<Vec<Self>> {
-        let learned = files::read(&bootstrap::lib_dir(layout)?.join("store-members"))?.unwrap_or_default();
-        let mut edits = Vec::new();
-        if let Some(text) = files::read(&layout.store())? {
-            edits.extend(Self::of_options(layout.store(), &text));
-        }
-        if let Some(text) = files::read(&layout.store_client())?.filter(|_| !layout.has_own_etcd()) {
-            edits.extend(Self::of_endpoints(layout.store_client(), &text, &learned));
-        }
-        Ok(edits)
+impl StoreOptions {
+    pub(super) fn of(mut file: MarkedFile) -> Result<Self> {
+        let had_peers = !file.turn_off(|key| FOR_PEERS.contains(&key))?.is_empty();
+        let lost = file.turn_off(|key| NEW_KEYS.contains(&key) || key.starts_with("peer-"))?;
+        let backups = if lost.iter().any(|key| key == "backup-dir") { ", so the store takes no backups" } else { "" };
+        let loss = (!lost.is_empty()).then(|| format!("{} loses {}{backups}", file.path().display(), lost.join(", ")));
+        Ok(Self { file, had_peers, loss })
     }
+}
 
-    fn of_options(path: PathBuf, text: &str) -> Option<Self> {
-        let is_new =
-            |key: &str| NEW_KEYS.contains(&key) || (key.starts_with("peer-") && key != "peer-transport-security");
-        let edited = commented_out(text, is_new);
-        let lost = text.lines().zip(edited.lines()).filter(|(old, new)| old != new);
-        let lost: Vec<&str> = lost.filter_map(|(old, _)| Some(old.split_once(':')?.0)).collect();
-        let backups = if text.lines().any(|line| line.starts_with("backup-dir")) {
-            ", so the store takes no backups"
-        } else {
-            ""
-        };
-        let loss = Some(format!("{} loses {}{backups}", path.display(), lost.join(", ")));
-        (!lost.is_empty()).then(|| Self { path, change: Box::new(move |text| commented_out(text, is_new)), loss })
-    }
+/// The directory that `store.yaml` names, which the owner may have moved to another disk.
+pub(crate) fn data_dir(layout: &Layout) -> Result<PathBuf> {
+    let values = MarkedFile::read(&layout.store())?.values()?;
+    let named = values.get("data-dir").and_then(|path| path.as_str());
+    Ok(named.map_or_else(|| layout.store_data.clone(), PathBuf::from))
+}
 
-    /// 0.2.0 learns no members, and the server through which the host has joined may have left.
-    fn of_endpoints(path: PathBuf, text: &str, learned: &str) -> Option<Self> {
-        let members: Vec<&str> = learned.lines().filter(|line| !line.starts_with('#')).collect();
-        let line = format!("endpoints: {}\n", serde_json::json!(members));
-        let change = move |text: &str| commented_out(text, |key| key == "endpoints") + &line;
-        let is_named = |url: &&str| text.lines().any(|line| !line.starts_with('#') && line.contains(url));
-        (!members.iter().all(is_named)).then(|| Self { path, change: Box::new(change), loss: None })
+/// `store-client.yaml` with the present members. 0.2.0 learns none, and the server through which the host has joined may have left.
+pub(super) fn client_options(layout: &Layout) -> Result<MarkedFile> {
+    let mut file = MarkedFile::read(&layout.store_client())?;
+    if !layout.has_own_etcd() {
+        let learned = files::read(&bootstrap::lib_dir(layout)?.join("store-members"))?;
+        name_members(&mut file, &learned.unwrap_or_default())?;
     }
+    Ok(file)
+}
 
-    /// It reads the file again, which an earlier step may have changed.
-    pub(super) fn carry_out(&self) -> Result<()> {
-        let text = files::read(&self.path)?.unwrap_or_default();
-        options_file::replace(&self.path, &(self.change)(&text))
+fn name_members(file: &mut MarkedFile, learned: &str) -> Result<()> {
+    let members: Vec<&str> = learned.lines().filter(|line| !line.starts_with('#')).collect();
+    let named = file.values()?.get("endpoints").map(ToString::to_string);
+    if named.is_some_and(|named| !members.iter().all(|url| named.contains(url))) {
+        file.set("endpoints", &json!(members))?;
+        file.remove_marks();
     }
+    Ok(())
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::marked_lines::tests::file;
     use super::*;
 
     #[test]
-    fn keys_that_0_2_refuses_become_comments_and_are_named() {
-        let text = "name: default\nbackup-dir: /srv\npeer-server-name: x\n";
-        let edit = Edit::of_options("store.yaml".into(), text).unwrap();
-        assert_eq!((edit.change)(text), "name: default\n# backup-dir: /srv\n# peer-server-name: x\n");
-        assert_eq!(edit.loss.unwrap(), "store.yaml loses backup-dir, peer-server-name, so the store takes no backups");
-        assert!(Edit::of_options("store.yaml".into(), "name: default\r\n").is_none());
+    fn keys_that_0_2_refuses_are_named() {
+        let options = StoreOptions::of(file("name: default\nbackup-dir: /srv\npeer-server-name: x\n")).unwrap();
+        assert_eq!(
+            options.loss.unwrap(),
+            "options.yaml loses backup-dir, peer-server-name, so the store takes no backups"
+        );
+        assert!(!options.had_peers);
+        assert!(!StoreOptions::of(file("name: default\r\n")).unwrap().file.has_changed());
+    }
+
+    /// Regression: a store of three members was taken for one without peers.
+    #[test]
+    fn peers_are_seen_in_an_indented_file() {
+        assert!(StoreOptions::of(file("  name: a1\n  listen-peer-urls: https://a1:2380\n")).unwrap().had_peers);
     }
 
     #[test]
     fn a_host_gets_the_member_that_is_left() {
-        let text = "endpoints:\n- \"http://a2:2379\"\nkey-file: k\n";
-        let of = |text, learned| Edit::of_endpoints("client.yaml".into(), text, learned);
-        let learned = "# members of http://a2:2379\nhttp://a1:2379\n";
-        let edited = (of(text, learned).unwrap().change)(text);
-        assert_eq!(
-            kvstore::parse_config("client.yaml".as_ref(), &edited.replace("key-file: k\n", "")).unwrap().endpoints,
-            ["http://a1:2379"]
-        );
-        assert!(of(&edited, learned).is_none() && of(text, "").is_none());
+        let mut client = file("endpoints:\n- \"http://a2:2379\"\nkey-file: k\n");
+        name_members(&mut client, "").unwrap();
+        assert!(!client.has_changed());
+        name_members(&mut client, "# members of http://a2:2379\nhttp://a1:2379\n").unwrap();
+        client.undo().unwrap();
+        assert_eq!(client.values().unwrap()["endpoints"], json!(["http://a1:2379"]));
     }
 }
