@@ -28,7 +28,7 @@ pub(super) const HOSTS: [(&str, u8); 9] = [
     ("router", 53),
 ];
 pub(super) const OUTSIDE: [&str; 4] = ["out", "partner", "neighbor", "router"];
-pub(super) const PODS: [(&str, &str); 11] = [
+pub(super) const PODS: [(&str, &str); 13] = [
     ("a1", "client"),
     ("a1", "near"),
     ("a1", "stranger"),
@@ -39,7 +39,9 @@ pub(super) const PODS: [(&str, &str); 11] = [
     ("a2", "plain"),
     ("a2", "vault"),
     ("a2", "web"),
+    ("a2", "later"),
     ("b1", "remote"),
+    ("b1", "last"),
 ];
 
 pub(super) const SECOND_CARD: &str = "a node port at a second card";

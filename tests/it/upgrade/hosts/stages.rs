@@ -17,7 +17,11 @@ const OPEN_IN_A_FILE: &str = "echo '{apiVersion: cilium.io/v2, kind: CiliumNetwo
     spec: {endpointSelector: {matchLabels: {app: late}}, ingress: [{fromEntities: [all]}]}}' >/etc/causeway/manifests/web.yaml";
 const CLOSE_LATE: &str =
     "causeway apply -f - <<<'{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: late},
-    spec: {endpointSelector: {matchLabels: {app: late}}, ingress: [{}]}}'";
+    spec: {endpointSelector: {matchExpressions: [{key: app, operator: In, values: [late, later, last]}]}, ingress: [{}]}}'";
+/// The store's data moves to a disk of its own, and its old directory stays.
+const MOVE_STORE: &str = "systemctl stop causeway-store
+    mkdir -p /srv/store; mount -t tmpfs -o mode=700 disk /srv/store; cp -a /var/lib/causeway-store/. /srv/store
+    sed -i 's|^data-dir:.*|data-dir: /srv/store|' /etc/causeway/store.yaml; systemctl start causeway-store";
 
 pub(super) fn the_first_host_goes_ahead(scene: &Scene) -> Result<()> {
     scene.hosts.host("a1")?.run("causeway kvstore snapshot save before-upgrade.snapshot")?;
@@ -66,19 +70,27 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
     let backwards: Vec<&str> = scene.members.iter().copied().chain(["a4"]).rev().collect();
     let is_0_2 = scene.release == V0_2;
     scene.hosts.host("a1")?.run(OPEN_IN_A_FILE)?;
+    says(scene.hosts.host("a1")?, "causeway status --brief || true", |printed| printed.trim() != "OK")?;
     let command = format!("causeway prepare-downgrade {}", scene.release.version);
     if is_0_2 {
         // It gives the store options that 0.2.0 refuses.
         scene.hosts.host("b1")?.run("causeway token --server")?;
+        scene.hosts.host("b1")?.run(MOVE_STORE)?;
+        scene.is_ready("b1")?;
         scene.hosts.host("a1")?.run("echo 'backup-dir: /var/backups/causeway' >>/etc/causeway/store.yaml")?;
         let before = Settings::read(scene.hosts.host("a4")?)?.lines;
         refuses(scene.hosts.host("a4")?, &command, "Hubble records no flows")?;
         ensure!(Settings::read(scene.hosts.host("a4")?)?.lines == before, "a refusal has changed files");
     }
-    for name in &backwards {
+    // The package keeps the applied policies of a host whose preparation was forgotten.
+    let forgotten = (is_0_2 && scene.features == Features::Native).then_some("a2");
+    for name in backwards.iter().filter(|name| Some(**name) != forgotten) {
         let said = scene.hosts.host(name)?.run(&format!("{command} {}", if is_0_2 { "--force" } else { "" }))?;
         ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
     }
+    // Beta had no applied object when it was prepared.
+    scene.hosts.host("b1")?.run(CLOSE_LATE)?;
+    says(scene.hosts.host("b1")?, "cat /var/lib/causeway/applied.json", |copy| copy.contains("late"))?;
     scene.probes.expect_no_fault("the preparation")?;
     for name in &backwards {
         scene.downgrade(name)?;
@@ -89,7 +101,8 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
         scene.probes.expect_only(&format!("the way back of {name}"), |fault| is_0_2 && fault.is_announced_for_0_2())?;
         scene.probes.expect_no_fault(&format!("the time after the way back of {name}"))?;
     }
-    scene.peers.get("client").gets_no_answer(scene.peers.get("late").at(false, PORT))
+    let is_closed = |pod| scene.peers.get("client").gets_no_answer(scene.peers.get(pod).at(false, PORT));
+    ["late", "later", "last"].into_iter().try_for_each(is_closed)
 }
 
 /// 0.2.0 reports the file that loses, as the preparation has said.
@@ -108,6 +121,14 @@ fn the_applied_policy_wins(scene: &Scene) -> Result<()> {
 pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
     for name in &scene.members {
         scene.upgrade(name)?;
+    }
+    for name in &scene.members {
+        scene.hosts.host(name)?.run("causeway prepare-downgrade --undo")?;
+        scene.is_ready(name)?;
+    }
+    if scene.release == V0_2 {
+        scene.hosts.host("a1")?.run("grep ^backup-dir /etc/causeway/store.yaml")?;
+        scene.hosts.host("b1")?.run("grep ^listen-peer-urls /etc/causeway/store.yaml")?;
     }
     scene.probes.expect_no_fault("the second upgrade")?;
     // What has kept it in force under 0.2.0 must not do so now.
