@@ -32,9 +32,12 @@ fn ready_pods_of_an_older_version_are_not_enough() {
 /// Regression: after an upgrade, `status --wait` waited for pods that nothing replaces.
 #[test]
 fn older_pods_of_wireguard_are_named_and_not_waited_for() {
-    let report = report(json!({"metadata": {"name": "causeway-wireguard"}, "status": {"updatedReplicas": 0}}), &[]);
-    assert_eq!(report.first_problem(false), None);
-    assert!(report.text(false).contains("drained"));
+    let counts = json!({"desiredNumberScheduled": 1, "currentNumberScheduled": 1, "numberAvailable": 1});
+    let of = |name| Workload::new("DaemonSet", &json!({"metadata": {"name": name}, "status": counts}), &[], 1);
+    let wireguard = of("causeway-wireguard");
+    assert!(wireguard.errors.0.is_empty() && wireguard.warnings.0.is_empty());
+    assert!(wireguard.notices.0.keys().any(|notice| notice.contains("drained")));
+    assert!(!of("causeway").errors.0.is_empty());
 }
 
 #[test]
