@@ -100,7 +100,8 @@ impl Scene {
         let wiretap = self.wiretap.replace(Wiretap::start(&self.mesh.plan)?);
         wiretap.context("a capture runs")?.stop()?.check_encrypted()?;
         let share = |from| anyhow::Ok(rate(from, &self.far)? / f64::from(LIMIT));
-        let (free, limited) = (share(&self.client)?, share(&self.limited)?);
+        let free = share(&self.client)?;
+        let limited = share(&self.limited)?;
         println!("of the limit: {limited:.3} with it, {free:.3} without");
         ensure!(free > 1.5, "the machine is too slow to prove anything: {free}");
         ensure!(limited < 1.15, "the pod sends {limited} of its limit");

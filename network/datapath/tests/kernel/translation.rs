@@ -75,7 +75,8 @@ fn a_stray_datagram_of_the_backend_does_not_take_over_a_flow_to_its_service() {
         let mut services = open(node);
         node.allow(CLIENT, Direction::Ingress, SERVER, PortProto::new(40_000, Protocol::Udp));
         for family in FAMILIES {
-            let (client, backend) = (at(node.client_ip(family), 40_000), at(node.server_ip(family), 8000));
+            let client = at(node.client_ip(family), 40_000);
+            let backend = at(node.server_ip(family), 8000);
             let front = at(vip(family), 80);
             serve(node, &mut services, &udp_of(frontend(front, &[backend], &[])));
             assert_eq!(node.server_sends(&udp(backend, client)).action, REDIRECT);
