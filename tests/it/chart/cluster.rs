@@ -43,6 +43,7 @@ fn a_release_goes_through_its_life() {
         .stage("template", in_cluster(lookups::a_rendering_without_a_cluster_is_whole))
         .stage("removal", in_cluster(removal::only_an_uninstall_cleans_and_the_authority_stays))
         .stage("namespaces", in_cluster(removal::an_install_can_follow_an_uninstall_at_once))
+        .stage("WireGuard", in_cluster(removal::the_fallback_of_wireguard_stays_as_long_as_the_datapath))
         .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
         .stage("from the Job", in_cluster(certificates::the_way_back_takes_them_from_the_job))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))

@@ -1,9 +1,19 @@
 {{- include "causeway.complete" . }}
 {{- $encryption := .Values.encryption }}
-{{- if and $encryption.enabled (eq $encryption.type "wireguard") $encryption.wireguard.userspaceFallback }}
+{{- $isWanted := and $encryption.enabled (eq $encryption.type "wireguard") $encryption.wireguard.userspaceFallback }}
+{{- /* Helm deletes no object that it is to keep. So one that is no longer wanted first loses that annotation, and its pods. */}}
+{{- $present := dig "metadata" "annotations" dict (lookup "apps/v1" "DaemonSet" .Release.Namespace "causeway-wireguard") }}
+{{- $isKept := and (hasKey $present "helm.sh/resource-policy") (eq (get $present "meta.helm.sh/release-name") .Release.Name) }}
+{{- if or $isWanted $isKept }}
+{{- $placement := pick .Values "priorityClassName" "nodeSelector" "affinity" "tolerations" }}
+{{- if not $isWanted }}{{ $_ := set $placement "nodeSelector" (dict "causeway/unused" "true") }}{{ end }}
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway-wireguard" (dict "k8s-app" "causeway-wireguard")) | nindent 2 }}
+  {{- /* It is a part of the datapath, which stays after an uninstall. */}}
+  {{- if and $isWanted (not .Values.cni.uninstall) }}
+  annotations: {helm.sh/resource-policy: keep}
+  {{- end }}
 spec:
   selector: {matchLabels: {k8s-app: causeway-wireguard}}
   # The node's pods are cut off while this pod is replaced.
@@ -12,7 +22,7 @@ spec:
     metadata:
       labels: {k8s-app: causeway-wireguard, app.kubernetes.io/part-of: causeway}
     spec:
-      {{- include "causeway.scheduling" (list . .Values "system-node-critical") | nindent 6 }}
+      {{- include "causeway.scheduling" (list . $placement "system-node-critical") | nindent 6 }}
       automountServiceAccountToken: false
       containers:
         {{- range list "wg0" "wg1" }}

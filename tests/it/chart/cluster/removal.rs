@@ -52,6 +52,26 @@ pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> R
     cluster.install(values)
 }
 
+/// Regression: without its pods, no packet reached another node until the next installation ran.
+pub(super) fn the_fallback_of_wireguard_stays_as_long_as_the_datapath(cluster: &Cluster) -> Result<()> {
+    const ON: &str = "encryption.enabled=true,encryption.type=wireguard,encryption.wireguard.userspaceFallback=true";
+    let set = || cluster.api.get(&format!("{APPS}/daemonsets/causeway-wireguard"));
+    cluster.install(ON)?;
+    cluster.api.helm(&["uninstall", "causeway"])?;
+    set().context("the uninstall has cut the nodes off")?;
+
+    cluster.install("encryption.enabled=false")?;
+    let nodes = set()?["spec"]["template"]["spec"]["nodeSelector"].take();
+    ensure!(nodes == json!({"causeway/unused": "true"}), "it is turned off, and runs on {nodes}");
+    cluster.install("encryption.enabled=false")?;
+    ensure!(set().is_err(), "the next upgrade has left it");
+
+    let cleaning = Objects::of(&format!("{ON},cni.uninstall=true"));
+    let annotations = &cleaning.get("DaemonSet", "causeway-wireguard")["metadata"]["annotations"];
+    ensure!(annotations.is_null(), "it would outlive the datapath: {annotations}");
+    Ok(())
+}
+
 /// There is no controller that would run the Job, so the test runs its command.
 pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
     const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/causeway-operator";
