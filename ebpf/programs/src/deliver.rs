@@ -128,19 +128,22 @@ pub fn enter<F: Parse + Rewrite>(
     packet.dirty = true;
     rewrite::flush(skb, packet)?;
     bandwidth::admit(skb, endpoint.id())?;
-    let ifindex = address_to(skb, packet, endpoint)?;
+    let ifindex = address_to(skb, packet, endpoint, trace.to_endpoint)?;
     (packet.decision.next_hop, packet.decision.endpoint) = (ifindex, trace.to_endpoint);
     event::handed_on(skb, trace, TracePoint::TO_LXC, report);
     // SAFETY: the arguments are numbers; this is an ingress hook.
     Ok(unsafe { bpf_redirect_peer(ifindex, 0) } as i32)
 }
 
-/// Sets the MAC addresses, and returns the pod's interface. This is the last use of the row.
+/// Sets the MAC addresses, and returns the pod's interface. This is the last use of the row, and `id` is what it had at the first.
 #[inline(always)]
-pub fn address_to<F: Parse>(skb: Skb, packet: &Packet<F>, endpoint: Row) -> Result<u32, Fault> {
+pub fn address_to<F: Parse>(skb: Skb, packet: &Packet<F>, endpoint: Row, id: u16) -> Result<u32, Fault> {
     let ifindex = endpoint.ifindex();
-    if !endpoint.write_macs(skb) {
+    let macs = endpoint.macs();
+    if !skb.store_near(0, &macs) {
         return Err(fault!(WRITE_ERROR));
     }
-    if endpoint.has::<F>(packet.daddr()) { Ok(ifindex) } else { Err(fault!(ENDPOINT_NOT_READY)) }
+    // The address alone would miss a row that is half written, or that has been another pod's in between.
+    let is_same = endpoint.has::<F>(packet.daddr()) && endpoint.still_leads_to(id, ifindex, macs);
+    if is_same { Ok(ifindex) } else { Err(fault!(ENDPOINT_NOT_READY)) }
 }

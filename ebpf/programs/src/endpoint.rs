@@ -20,7 +20,7 @@ macro_rules! fields {
 }
 
 impl Row {
-    fields!(ifindex: u32, identity: u32, id: u16, flags: u16);
+    fields!(ifindex: u32, identity: u32, id: u16, flags: u16, macs: [u32; 3]);
 
     /// The pod behind the packet's device.
     #[inline(always)]
@@ -60,6 +60,15 @@ impl Row {
     pub fn has<F: Family>(self, addr: F::Addr) -> bool {
         after_all_reads();
         F::equal(self.address::<F>(), addr)
+    }
+
+    /// Whether it has what was read of it before.
+    #[inline(always)]
+    pub fn still_leads_to(self, id: u16, ifindex: u32, [first, second, third]: [u32; 3]) -> bool {
+        after_all_reads();
+        let now = self.macs();
+        // One branch for the verifier.
+        u32::from(self.id() ^ id) | (self.ifindex() ^ ifindex) | (now[0] ^ first) | (now[1] ^ second) | (now[2] ^ third) == 0
     }
 
     #[inline(always)]

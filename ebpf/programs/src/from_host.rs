@@ -41,8 +41,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     trace.src_identity = source;
     event::entered(skb, trace, TracePoint::FROM_HOST);
     if let Some(endpoint) = Row::of_address::<F>(packet.daddr()) {
+        let id = endpoint.id();
         trace.dst_identity = endpoint.identity();
-        let ifindex = deliver::address_to(skb, packet, endpoint)?;
+        let ifindex = deliver::address_to(skb, packet, endpoint, id)?;
         // `lxc_out` needs the proxy's mark, and finds the same identity by the address.
         if !proxy::is_sender(skb) {
             skb.mark_identity(source);
