@@ -43,10 +43,9 @@ fn check(tables: &Tables, config: &Config) -> BTreeMap<Arc<str>, Alarm> {
         };
         add(object.kind, &object.name, &format!("it {}", needs(option)));
     }
-    // Only policies for nodes are in force without a namespace.
-    for row in
-        tables.rules.snapshot().range(|(namespace, ..)| (**namespace).cmp("")).filter(|_| !config.has_host_firewall)
-    {
+    let rules = tables.rules.snapshot();
+    let clusterwide = rules.range(|(namespace, ..)| (**namespace).cmp(""));
+    for row in clusterwide.filter(|row| !config.has_host_firewall && row.rule.is_for_nodes()) {
         add(
             "CiliumClusterwideNetworkPolicy",
             &row.rule.resource.name,

@@ -2,7 +2,7 @@
 
 use std::{fmt, sync::Arc};
 
-use crate::{NamePattern, Peer, PortRule, Selector};
+use crate::{Label, NamePattern, Peer, PortRule, Requirement, Selector, SelectorKey};
 
 /// The traffic that is allowed and denied from and to the endpoints that `subject` selects.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -92,6 +92,12 @@ pub enum Direction {
 // === impl Rule ===
 
 impl Rule {
+    /// Whether it has a `nodeSelector`.
+    pub fn is_for_nodes(&self) -> bool {
+        let is_node = Requirement::exists(SelectorKey::new(Label::RESERVED, "host"));
+        self.resource.namespace.is_empty() && self.subject.requirements().contains(&is_node)
+    }
+
     pub fn entries(&self, direction: Direction) -> &[RuleEntry] {
         match direction {
             Direction::Ingress => &self.ingress,

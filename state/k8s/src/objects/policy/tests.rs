@@ -216,3 +216,19 @@ fn whom_a_refused_policy_would_protect_is_read_all_the_same() {
     check(NETWORK_POLICY, "shop", "{podSelector: {}}", Some(shop), (true, false));
     check(NETWORK_POLICY, "shop", "{podSelector: {}, policyTypes: [Egress]}", Some(shop), (false, true));
 }
+
+/// Regression: each clusterwide policy was said to need the host firewall.
+#[test]
+fn only_a_node_selector_makes_a_rule_one_for_nodes() {
+    let is_for_nodes = |selector: &str| {
+        let text = format!(
+            "apiVersion: cilium.io/v2\nkind: {CLUSTERWIDE}\nmetadata: {{name: p}}\nspec: {{{selector}: {{}}, ingress: [{{}}]}}"
+        );
+        let reading = crate::read(&"p.yaml".into(), &crate::Text { text, is_whole: true });
+        let key = ObjectKey { kind: CLUSTERWIDE, namespace: "".into(), name: "p".into() };
+        let (rules, _) = super::parse(&reading.documents[0], &key, &ParseOptions::test()).unwrap();
+        rules[0].is_for_nodes()
+    };
+    assert!(is_for_nodes("nodeSelector"));
+    assert!(!is_for_nodes("endpointSelector"));
+}
