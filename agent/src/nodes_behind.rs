@@ -1,8 +1,10 @@
-//! Keeps a notice while nodes of this cluster run an older release.
+//! Keeps notices while nodes of this cluster run an older release, or have different defaults.
 
 use model::{ClusterName, NodesBehind};
 use statedb::{Change, Reader, Writer};
 use tables::{Alarm, AppliedObject, NodeRow};
+
+const MIXED_DEFAULTS: &str = "nodes/mixed-defaults";
 
 pub(crate) struct Inputs {
     pub(crate) cluster: ClusterName,
@@ -11,12 +13,11 @@ pub(crate) struct Inputs {
     pub(crate) alarms: Writer<Alarm>,
 }
 
-/// Runs until the future is dropped. The notice does not degrade the agent: an upgrade waits for each agent to be healthy.
+/// Runs until the future is dropped. The notices do not degrade the agent: an upgrade waits for each agent to be healthy.
 pub(crate) async fn run(Inputs { cluster, nodes, applied, alarms }: Inputs) {
     let mut nodes = nodes.changes();
     let mut objects = applied.watch();
     let mut behind = NodesBehind::default();
-    let mut shown = None;
     loop {
         for change in nodes.drain().into_iter().filter(|change| change.row().node.cluster == cluster) {
             match change {
@@ -30,16 +31,18 @@ pub(crate) async fn run(Inputs { cluster, nodes, applied, alarms }: Inputs) {
                 Some(loss) => format!("{summary}; {loss}"),
                 None => summary,
             });
-        if message != shown {
-            match &message {
-                Some(message) => drop(alarms.upsert(Alarm::notice(api::NODES_BEHIND, message.as_str()))),
-                None => drop(alarms.delete(&api::NODES_BEHIND.into())),
-            }
-            shown = message;
-        }
+        show(&alarms, api::NODES_BEHIND, message);
+        show(&alarms, MIXED_DEFAULTS, behind.mixed_defaults());
         tokio::select! {
             () = nodes.wait() => {}
             () = objects.changed() => {}
         }
+    }
+}
+
+fn show(alarms: &Writer<Alarm>, name: &str, message: Option<String>) {
+    match message {
+        Some(message) => drop(alarms.upsert(Alarm::notice(name, message))),
+        None => drop(alarms.delete(&name.into())),
     }
 }

@@ -1,4 +1,4 @@
-//! The nodes of a cluster that run an older release than this program, and what does not hold there.
+//! The nodes of a cluster that run an older release than this program or have older defaults than others, and what does not hold there.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,6 +11,8 @@ const NAMED: usize = 5;
 pub struct NodesBehind {
     /// `None` stands for those that publish no release.
     by_release: BTreeMap<Option<Release>, BTreeSet<NodeName>>,
+    /// All that publish their defaults.
+    by_defaults: BTreeMap<Release, BTreeSet<NodeName>>,
 }
 
 impl NodesBehind {
@@ -20,13 +22,14 @@ impl NodesBehind {
         if node.release() < Some(Release::CURRENT) {
             self.by_release.entry(node.release()).or_default().insert(node.name.clone());
         }
+        if let Some(defaults) = node.defaults_of() {
+            self.by_defaults.entry(defaults).or_default().insert(node.name.clone());
+        }
     }
 
     pub fn remove(&mut self, name: &NodeName) {
-        self.by_release.retain(|_, names| {
-            names.remove(name);
-            !names.is_empty()
-        });
+        remove_from(&mut self.by_release, name);
+        remove_from(&mut self.by_defaults, name);
     }
 
     /// Says which they are; `None` if there are none.
@@ -39,6 +42,18 @@ impl NodesBehind {
         (!groups.is_empty()).then(|| format!("not all nodes run {} yet: {}", Release::CURRENT, groups.join("; ")))
     }
 
+    /// Says which nodes have which defaults; `None` if all have the same.
+    pub fn mixed_defaults(&self) -> Option<String> {
+        let groups: Vec<String> =
+            self.by_defaults.iter().map(|(defaults, names)| format!("{defaults} on {}", list(names))).collect();
+        (groups.len() > 1).then(|| {
+            format!(
+                "nodes have the defaults of different releases: {}; give all the same defaults-of",
+                groups.join("; ")
+            )
+        })
+    }
+
     /// Says where applied objects may not hold. The records of 0.2.0 and 0.3.0 look alike.
     pub fn without_applied_objects(&self) -> Option<String> {
         let names = list(self.by_release.get(&None)?);
@@ -47,6 +62,13 @@ impl NodesBehind {
             Release::V0_3
         ))
     }
+}
+
+fn remove_from<K: Ord>(groups: &mut BTreeMap<K, BTreeSet<NodeName>>, name: &NodeName) {
+    groups.retain(|_, names| {
+        names.remove(name);
+        !names.is_empty()
+    });
 }
 
 fn list(names: &BTreeSet<NodeName>) -> String {
@@ -85,5 +107,19 @@ mod tests {
         assert_eq!(behind.without_applied_objects(), None);
         behind.remove(&"b".parse().unwrap());
         assert_eq!(behind.summary(), None);
+    }
+
+    #[test]
+    fn defaults_are_named_while_they_differ() {
+        let mut behind = NodesBehind::default();
+        let mut publish = |name, defaults| {
+            let mut node = node(name, None);
+            node.publish_release(defaults);
+            behind.update(&node);
+            behind.mixed_defaults()
+        };
+        assert_eq!(publish("a", Defaults::V0_2), None);
+        assert!(publish("b", Defaults::V0_3).unwrap().contains("0.2.0 on a; 0.3.0 on b"));
+        assert_eq!(publish("a", Defaults::V0_3), None);
     }
 }
