@@ -60,6 +60,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
+    let store_data = super::downgrade::data_dir(&layout).ok().filter(|chosen| *chosen != layout.store_data);
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
     tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
     let socket = path("socket-path", api::paths::SOCKET);
@@ -96,6 +97,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     encryption::remove_all()?;
     remove_state(&options)?;
     bootstrap::forget_cluster(&layout)?;
+    if let Some(chosen) = store_data.filter(|chosen| chosen.exists()) {
+        eprintln!("warning: remove the store's files in {} (data-dir): they hold the cluster's keys", chosen.display());
+    }
     let manifests = layout.config.join("manifests");
     print(&format!("This host has left cluster {}. The files in {} stay.\n", member.own.name, manifests.display()))?;
     Ok(ExitCode::SUCCESS)
