@@ -78,6 +78,7 @@ impl Cluster {
     pub(super) fn install(&self, variant: &Variant) -> Result<()> {
         let mut words =
             vec![if variant.is_templated { "template" } else { "install" }, "causeway", CHART, "-n", "kube-system"];
+        words.push(concat!("--set=defaultsOf=", env!("CARGO_PKG_VERSION")));
         words.extend(variant.values.iter().flat_map(|values| ["--set", values]));
         let envoy = format!("--set=envoy.image.override={}", crate::kubernetes::values::ENVOY_IMAGE);
         words.push(&envoy);
