@@ -39,6 +39,7 @@ mod partial_policies;
 mod pod_mtu;
 mod pod_ranges;
 pub mod preflight;
+mod prepared_for_downgrade;
 mod propagation;
 mod range_check;
 mod readiness;

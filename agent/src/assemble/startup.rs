@@ -11,8 +11,8 @@ use tables::{Export, NodeRow};
 
 use super::Base;
 use crate::{
-    Args, cni_configuration, defaults, exports, missing_features, node, pod_ranges, preflight, range_check,
-    remembered_defaults, snapshots,
+    Args, cni_configuration, defaults, exports, missing_features, node, pod_ranges, preflight, prepared_for_downgrade,
+    range_check, remembered_defaults, snapshots,
 };
 
 pub(super) struct Startup {
@@ -67,7 +67,7 @@ pub(super) fn fill_tables(
     for identity in exports::reserved_identities(&args.own.name, &args.fixed_identity_mapping) {
         tables.identities.write.upsert(identity);
     }
-    for alarm in missing_features::alarms(args)? {
+    for alarm in missing_features::alarms(args)?.into_iter().chain(prepared_for_downgrade::alarm(&args.config)) {
         tables.alarms.write.upsert(alarm);
     }
     snapshots::restore(saved, tables);

@@ -110,7 +110,7 @@ pub use prefix::{InvalidPrefix, Prefix};
 pub use protocol::{Protocol, UnknownProtocol};
 pub use proxy_rules::{ProxyRules, SecretName, TlsSecret};
 pub use redirect_policy::{RedirectFrontend, RedirectPolicy, RedirectPort};
-pub use release::{Ability, InvalidRelease, Release};
+pub use release::{Ability, InvalidRelease, OFF_FOR_DOWNGRADE, Release};
 pub use reserved::ReservedIdentity;
 pub use rule::{Action, Authentication, DefaultDeny, Direction, Missing, PolicyKind, Rule, RuleEntry, RuleResource};
 pub use selector::{InvalidSelector, Operator, Requirement, Selector, SelectorKey};

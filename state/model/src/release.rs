@@ -4,6 +4,9 @@ use std::{fmt, str::FromStr};
 
 use crate::{Defaults, Node};
 
+/// Begins each line of a file of options that `causeway prepare-downgrade` has turned off.
+pub const OFF_FOR_DOWNGRADE: &str = "#before-downgrade# ";
+
 const RELEASE: &str = "causeway/release";
 const DEFAULTS: &str = "causeway/defaults-of";
 const ABILITIES: &str = "causeway/abilities";

@@ -123,8 +123,12 @@ pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
         scene.upgrade(name)?;
     }
     for name in &scene.members {
-        scene.hosts.host(name)?.run("causeway prepare-downgrade --undo")?;
+        let host = scene.hosts.host(name)?;
+        let has_notice = || anyhow::Ok(host.run("causeway status")?.contains("prepared for an older release"));
+        ensure!(has_notice()? || scene.release != V0_2, "{name} does not say that its Envoy is off");
+        host.run("causeway prepare-downgrade --undo")?;
         scene.is_ready(name)?;
+        ensure!(!has_notice()?, "{name} still says that it is prepared");
     }
     if scene.release == V0_2 {
         scene.hosts.host("a1")?.run("grep ^backup-dir /etc/causeway/store.yaml")?;

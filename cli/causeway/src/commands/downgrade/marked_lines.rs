@@ -6,10 +6,9 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
 use bootstrap::files;
+use model::OFF_FOR_DOWNGRADE as OFF;
 use serde_json::{Map, Value};
 
-/// Begins each line that has been turned off.
-const OFF: &str = "#before-downgrade# ";
 /// Ends each line that has been added.
 const ADDED: &str = " # by prepare-downgrade";
 

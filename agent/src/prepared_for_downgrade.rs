@@ -1,0 +1,45 @@
+//! Tells that `causeway prepare-downgrade` has turned options off. No upgrade turns them on again, and encryption may be among them.
+
+use std::path::PathBuf;
+
+use model::OFF_FOR_DOWNGRADE;
+use tables::Alarm;
+
+/// Takes the files of `--config`. It is only a notice, because the way back waits for a healthy agent.
+pub(crate) fn alarm(files: &[PathBuf]) -> Option<Alarm> {
+    // A pipe cannot be read a second time.
+    let texts: Vec<String> =
+        files.iter().filter(|file| file.is_file()).filter_map(|file| std::fs::read_to_string(file).ok()).collect();
+    let marked = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix(OFF_FOR_DOWNGRADE));
+    let keys: Vec<&str> = marked.filter_map(key).collect();
+    let message = format!(
+        "this host is prepared for an older release, so its values of {} are not in force: if it stays with this one, run \
+         `causeway prepare-downgrade --undo`",
+        keys.join(", ")
+    );
+    (!keys.is_empty()).then(|| Alarm::notice("prepared-for-downgrade", message))
+}
+
+/// `None` for the further lines of a value.
+fn key(line: &str) -> Option<&str> {
+    let key = line.split_once(':')?.0.trim().trim_matches(['"', '\'']);
+    let is_option = |next: char| next.is_ascii_alphanumeric() || next == '-';
+    (key.starts_with(char::is_alphabetic) && key.chars().all(is_option)).then_some(key)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_options_that_are_off_are_named() {
+        let folder = tempfile::tempdir().unwrap();
+        let files = ["cluster.yaml", "missing.yaml"].map(|name| folder.path().join(name));
+        std::fs::write(&files[0], "cluster-name: a\n# enable-ipsec: true\n").unwrap();
+        assert_eq!(alarm(&files), None);
+        let off = ["enable-wireguard: true", "hubble-metrics:", "- dns:query"];
+        std::fs::write(&files[0], off.map(|line| format!("{OFF_FOR_DOWNGRADE}{line}\r\n")).concat()).unwrap();
+        let message = alarm(&files).unwrap().message;
+        assert!(message.contains("values of enable-wireguard, hubble-metrics are not in force"), "{message}");
+    }
+}
