@@ -25,6 +25,10 @@ const MOVE_STORE: &str = "systemctl stop causeway-store
 
 pub(super) fn the_first_host_goes_ahead(scene: &Scene) -> Result<()> {
     scene.hosts.host("a1")?.run("causeway kvstore snapshot save before-upgrade.snapshot")?;
+    if scene.release == V0_2 {
+        // An empty file stops the agent, so the package must not take it for a release.
+        scene.hosts.host("a1")?.run("touch /var/lib/causeway/defaults-of")?;
+    }
     scene.upgrade("a1")?;
     scene.probes.expect_no_fault("the upgrade of a1")
 }
