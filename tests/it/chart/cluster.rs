@@ -47,6 +47,7 @@ fn a_release_goes_through_its_life() {
         .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
         .stage("from the Job", in_cluster(certificates::the_way_back_takes_them_from_the_job))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
+        .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))
         .stage_mut("traces", |mesh| {

@@ -74,7 +74,12 @@ impl Connection {
 
     /// Sets our fields of an object, and leaves those of others alone (server-side apply).
     pub async fn apply(&self, path: &str, object: &Value) -> Result<Value, RequestError> {
-        let path = format!("{path}?fieldManager=causeway&force=true");
+        self.apply_as("causeway", path, object).await
+    }
+
+    /// As [`Self::apply`], in the name of another field manager. Its fields that `object` lacks are removed.
+    pub async fn apply_as(&self, manager: &str, path: &str, object: &Value) -> Result<Value, RequestError> {
+        let path = format!("{path}?fieldManager={manager}&force=true");
         self.send(Method::PATCH, &path, "application/apply-patch+yaml", Some(object)).await
     }
 

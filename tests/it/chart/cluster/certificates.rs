@@ -2,19 +2,16 @@
 
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
-use testbed::kubernetes::Administrator;
+use testbed::kubernetes::{Administrator, CHART};
 
 use super::{CORE, Cluster};
+use crate::chart::MESH;
 
 const AUTHORITIES: [&str; 2] = ["causeway-store-ca", "causeway-store-peer-ca"];
 
 pub(super) fn authorities_stay_when_the_method_changes(cluster: &Cluster) -> Result<()> {
     for methods in [["helm", "cronJob", "helm"], ["cronJob", "helm", "helm"]] {
-        cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
-        // There are no controllers, which would collect what belongs to the Job's ConfigMap.
-        for secret in secrets_of_the_job(cluster)? {
-            cluster.api.delete(&format!("{CORE}/secrets/{}", name(&secret)?))?;
-        }
+        remove_all(cluster)?;
         let first = change_to(cluster, methods[0])?;
         for method in &methods[1..] {
             let now = change_to(cluster, method).with_context(|| format!("{methods:?}"))?;
@@ -27,21 +24,67 @@ pub(super) fn authorities_stay_when_the_method_changes(cluster: &Cluster) -> Res
 /// The older chart would delete the Job's ConfigMap with all that belongs to it, and a rollback knows only what is in the manifest.
 pub(super) fn the_way_back_takes_them_from_the_job(cluster: &Cluster) -> Result<()> {
     let api = cluster.api;
-    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
-    for secret in secrets_of_the_job(cluster)? {
-        api.delete(&format!("{CORE}/secrets/{}", name(&secret)?))?;
-    }
+    remove_all(cluster)?;
     cluster.install("defaultsOf=0.4.0,hubble.enabled=false")?;
-    api.log_in("causeway-certificates")?;
-    cluster.run("causeway-certificates", &["certificates", "kube-system", "causeway-certificates"])?;
+    run_job(cluster)?;
     ensure!(secrets_of_the_job(cluster)?.iter().any(|secret| secret["metadata"]["name"] == AUTHORITIES[0]));
     Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.3.0 --context east --force")?;
     let left = secrets_of_the_job(cluster)?;
     ensure!(left.is_empty(), "Kubernetes would delete {:?}", left.iter().map(name).collect::<Vec<_>>());
     ensure!(api.helm(&["get", "manifest", "causeway"])?.contains(" name: causeway-store-client-cert"));
-    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
-    AUTHORITIES.iter().try_for_each(|name| api.delete(&format!("{CORE}/secrets/{name}")))?;
+    remove_all(cluster)?;
     cluster.install("store.members=1")
+}
+
+/// A release moves on to the Job in the same step as to today's chart. Without controllers, an upgrade that waits fails.
+pub(super) fn no_way_out_of_a_failed_move_loses_one(cluster: &Cluster) -> Result<()> {
+    const UPGRADE: [&str; 4] = ["upgrade", "causeway", CHART, "--reset-then-reuse-values"];
+    const MOVE: &str = "--set=defaultsOf=0.4.0";
+    let api = cluster.api;
+    let authority_of = |name: &str| anyhow::Ok(api.get(&format!("{CORE}/secrets/{name}"))?["data"]["ca.crt"].take());
+    let again = [&UPGRADE[..], &[MOVE]].concat();
+    let charts = crate::released::charts();
+    let [oldest, newest] =
+        ["4dcf82e", "1741278b"].map(|commit| charts.iter().find(|it| it.iter().any(|part| part == commit)));
+    for (chart, way_out) in [(oldest, &again[..]), (oldest, &["rollback", "causeway", "1"]), (newest, &UPGRADE)] {
+        remove_all(cluster)?;
+        api.helm(&["install", "causeway", &chart.context("a release has no chart")?.to_string_lossy(), "--set", MESH])?;
+        let trusted = authority_of("cilium-ca")?;
+        ensure!(api.helm(&[&again[..], &["--wait", "--timeout=1s"]].concat()).is_err(), "the upgrade has not failed");
+        run_job(cluster)?;
+        api.helm(way_out)?;
+        let orphans = orphans(cluster)?;
+        for name in ["cilium-ca", "clustermesh-apiserver-server-cert", "clustermesh-apiserver-remote-cert"] {
+            let authority = authority_of(name).with_context(|| format!("after {way_out:?}"))?;
+            ensure!(authority == trusted, "after {way_out:?}, other clusters would refuse {name}");
+            ensure!(!orphans.iter().any(|orphan| orphan == name), "after {way_out:?}, Kubernetes would delete {name}");
+        }
+    }
+    remove_all(cluster)?;
+    cluster.install("store.members=1")
+}
+
+/// Also what Helm keeps, and what controllers would collect.
+fn remove_all(cluster: &Cluster) -> Result<()> {
+    cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    let list = cluster.api.get(&format!("{CORE}/secrets"))?;
+    let secrets = list["items"].as_array().context("a list has items")?.iter();
+    for secret in secrets.filter(|secret| secret["data"]["ca.crt"].is_string()) {
+        cluster.api.delete(&format!("{CORE}/secrets/{}", name(secret)?))?;
+    }
+    Ok(())
+}
+
+fn run_job(cluster: &Cluster) -> Result<()> {
+    cluster.api.log_in("causeway-certificates")?;
+    cluster.run("causeway-certificates", &["certificates", "kube-system", "causeway-certificates"]).map(drop)
+}
+
+/// The names of the Secrets whose owner is gone.
+fn orphans(cluster: &Cluster) -> Result<Vec<String>> {
+    let owner = cluster.api.get(&format!("{CORE}/configmaps/causeway-certificates")).unwrap_or_default();
+    let is_orphan = |secret: &&Value| secret["metadata"]["ownerReferences"][0]["uid"] != owner["metadata"]["uid"];
+    secrets_of_the_job(cluster)?.iter().filter(is_orphan).map(|secret| name(secret).map(str::to_owned)).collect()
 }
 
 /// Returns the authorities.
@@ -49,14 +92,10 @@ fn change_to(cluster: &Cluster, method: &str) -> Result<Vec<Value>> {
     let api = cluster.api;
     cluster.install(&format!("store.tls.method={method}"))?;
     if method == "cronJob" {
-        api.log_in("causeway-certificates")?;
-        cluster.run("causeway-certificates", &["certificates", "kube-system", "causeway-certificates"])?;
+        run_job(cluster)?;
     }
-    let owner = api.get(&format!("{CORE}/configmaps/causeway-certificates")).unwrap_or_default();
-    for secret in secrets_of_the_job(cluster)? {
-        let has_owner = secret["metadata"]["ownerReferences"][0]["uid"] == owner["metadata"]["uid"];
-        ensure!(has_owner, "Kubernetes would delete {}", name(&secret)?);
-    }
+    let orphans = orphans(cluster)?;
+    ensure!(orphans.is_empty(), "Kubernetes would delete {orphans:?}");
     let data = |name: &str| anyhow::Ok(api.get(&format!("{CORE}/secrets/{name}"))?["data"].take());
     ensure!(data("causeway-store-client-cert")?["ca.crt"] == data(AUTHORITIES[0])?["ca.crt"]);
     AUTHORITIES.into_iter().map(data).collect()

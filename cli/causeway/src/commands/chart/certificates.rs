@@ -20,6 +20,9 @@ const ISSUED_FOR: &str = "causeway/issued-for";
 /// The Secret of the mesh's authority. Other clusters trust it, so it outlives the release.
 const MESH_AUTHORITY: &str = "cilium-ca";
 
+/// The field manager of certificates. A rollback to the method `helm` writes the same Secrets, and stops at fields of others.
+const HELM: &str = "helm";
+
 /// A certificate that the chart needs.
 #[derive(Deserialize)]
 #[serde(rename_all = "camelCase")]
@@ -67,6 +70,8 @@ impl Secrets<'_> {
             (self.path(&request.secret), format!("{} {}", request.common_name, request.hosts.join(",")));
         if let Some(secret) = self.connection.get(&path).await?
             && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
+            // One of Helm lasts ten years, and Helm may be about to delete it.
+            && (request.days.is_none() || self.owns(&secret))
             && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
             && Details::first(&text(&secret, "tls.crt").unwrap_or_default())
                 .is_some_and(|old| !old.is_due(SystemTime::now()))
@@ -77,15 +82,16 @@ impl Secrets<'_> {
         let CertifiedKey { certificate, key } = authority.issue(&request.common_name, &request.hosts, purpose)?;
         let files = [("ca.crt", authority.certificate()), ("tls.crt", &certificate), ("tls.key", &key)];
         let mut secret = self.secret(&request.secret, "kubernetes.io/tls", &files);
-        secret["metadata"]["annotations"] = json!({ISSUED_FOR: issued_for});
-        self.connection.apply(&path, &secret).await?;
+        // After a failed upgrade, the next one deletes again what only the last good revision has. The Job does not run again then.
+        secret["metadata"]["annotations"] = json!({ISSUED_FOR: issued_for, "helm.sh/resource-policy": "keep"});
+        self.connection.apply_as(HELM, &path, &secret).await?;
         Ok(true)
     }
 
     async fn authority(&self, name: &str) -> Result<Authority> {
         if let Some(secret) = self.connection.get(&self.path(name)).await? {
             // Earlier versions gave it to the ConfigMap.
-            if name == MESH_AUTHORITY && secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"] {
+            if name == MESH_AUTHORITY && self.owns(&secret) {
                 self.connection.patch(&self.path(name), &json!({"metadata": {"ownerReferences": null}})).await?;
             }
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
@@ -95,6 +101,10 @@ impl Secrets<'_> {
         let secret = self.secret(name, "Opaque", &[("ca.crt", &certificate), ("ca.key", &key)]);
         self.connection.apply(&self.path(name), &secret).await?;
         Ok(authority)
+    }
+
+    fn owns(&self, secret: &Value) -> bool {
+        secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"]
     }
 
     fn path(&self, name: &str) -> String {

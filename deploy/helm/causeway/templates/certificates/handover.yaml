@@ -12,7 +12,7 @@
   {{- $inherited = append $inherited .authority }}
   {{- if not .days }}{{ $inherited = append $inherited .secret }}{{ end }}
 {{- end }}
-{{- /* The mesh's authority has annotations that keep it. */}}
+{{- /* helm.yaml keeps the mesh's authority. */}}
 {{- range without (uniq $inherited) "cilium-ca" }}
 {{- $secret := lookup "v1" "Secret" $.Release.Namespace . }}
 {{- if and (include "causeway.isOfRelease" (list $ $secret)) (not (has . $ofHelm)) }}

@@ -31,12 +31,14 @@
 {{- $labels := dict }}
 {{- $annotations := dict "causeway/issued-for" $request }}
 {{- /* Helm refuses a Secret that the Job has made. A hook may replace it, and marks it so that the next upgrade adopts it. */}}
+{{- /* After a failed upgrade, the last good revision may still have that Secret, and Helm would delete it after the hook. */}}
 {{- $isTakenOver := and (include "causeway.isOfJob" $old) (not (include "causeway.isOfRelease" (list $ $old))) }}
 {{- if $isTakenOver }}
   {{- $labels = dict "app.kubernetes.io/managed-by" "Helm" }}
   {{- $_ := merge $annotations (dict
     "helm.sh/hook" "pre-install,pre-upgrade"
     "helm.sh/hook-delete-policy" "before-hook-creation"
+    "helm.sh/resource-policy" "keep"
     "meta.helm.sh/release-name" $.Release.Name
     "meta.helm.sh/release-namespace" $.Release.Namespace
   ) }}
@@ -71,4 +73,14 @@ metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
 data:
   ca.crt: {{ b64enc (get $authorities .).Cert }}
   ca.key: {{ b64enc (get $authorities .).Key }}
+{{- end }}
+{{- /* It stays in the release whoever issues certificates now, because 0.2.0 has not told Helm to keep it. */}}
+{{- $present := lookup "v1" "Secret" .Release.Namespace "cilium-ca" }}
+{{- if and (include "causeway.isOfRelease" (list . $present)) (not (has "cilium-ca" $ours)) }}
+---
+apiVersion: v1
+kind: Secret
+metadata: {{- include "causeway.metadata" (list . "cilium-ca") | nindent 2 }}
+  annotations: {{ include "causeway.kept" . }}
+data: {{ pick $present.data "ca.crt" "ca.key" | toJson }}
 {{- end }}
