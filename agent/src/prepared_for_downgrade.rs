@@ -5,11 +5,15 @@ use std::path::PathBuf;
 use model::OFF_FOR_DOWNGRADE;
 use tables::Alarm;
 
+/// The options of the host's other processes lie beside the agent's. Those have no status of their own.
+const OTHERS: [&str; 3] = ["store.yaml", "operator.yaml", "apiserver.yaml"];
+
 /// Takes the files of `--config`. It is only a notice, because the way back waits for a healthy agent.
-pub(crate) fn alarm(files: &[PathBuf]) -> Option<Alarm> {
+pub(crate) fn alarm(own: &[PathBuf]) -> Option<Alarm> {
+    let others = own.first().into_iter().flat_map(|first| OTHERS.map(|name| first.with_file_name(name)));
     // A pipe cannot be read a second time.
-    let texts: Vec<String> =
-        files.iter().filter(|file| file.is_file()).filter_map(|file| std::fs::read_to_string(file).ok()).collect();
+    let files = own.iter().cloned().chain(others).filter(|file| file.is_file());
+    let texts: Vec<String> = files.filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let marked = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix(OFF_FOR_DOWNGRADE));
     let keys: Vec<&str> = marked.filter_map(key).collect();
     let message = format!(
@@ -39,7 +43,11 @@ mod tests {
         assert_eq!(alarm(&files), None);
         let off = ["enable-wireguard: true", "hubble-metrics:", "- dns:query"];
         std::fs::write(&files[0], off.map(|line| format!("{OFF_FOR_DOWNGRADE}{line}\r\n")).concat()).unwrap();
+        std::fs::write(folder.path().join("store.yaml"), format!("{OFF_FOR_DOWNGRADE}backup-dir: /srv\n")).unwrap();
         let message = alarm(&files).unwrap().message;
-        assert!(message.contains("values of enable-wireguard, hubble-metrics are not in force"), "{message}");
+        assert!(
+            message.contains("values of enable-wireguard, hubble-metrics, backup-dir are not in force"),
+            "{message}"
+        );
     }
 }

@@ -129,7 +129,9 @@ pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
     for name in &scene.members {
         let host = scene.hosts.host(name)?;
         let has_notice = || anyhow::Ok(host.run("causeway status")?.contains("prepared for an older release"));
-        ensure!(has_notice()? || scene.release != V0_2, "{name} does not say that its Envoy is off");
+        if scene.release == V0_2 && ["a1", "b1"].contains(name) {
+            ensure!(has_notice()?, "{name} does not say that options of its store are off");
+        }
         host.run("causeway prepare-downgrade --undo")?;
         scene.is_ready(name)?;
         ensure!(!has_notice()?, "{name} still says that it is prepared");
