@@ -40,7 +40,7 @@ pub(super) struct Plan {
     target: Defaults,
     release: Release,
     values: Value,
-    /// Whether a Job has issued certificates that Helm is going to issue.
+    /// Whether the method cronJob has issued certificates, which Helm may be going to issue.
     had_job: bool,
     pub(super) losses: Vec<String>,
 }
@@ -49,7 +49,8 @@ impl Plan {
     pub(super) async fn read(cluster: &Cluster, target: Defaults) -> Result<Self> {
         let installed = Installed::read(cluster).await?;
         let mut losses = other_defaults(installed.defaults, target, |older, newer| installed.changes(older, newer))?;
-        let had_job = installed.defaults.release() > Defaults::V0_3.release();
+        // It stays as long as a Secret belongs to it, whatever the method is now.
+        let had_job = cluster.get(&format!("{}/causeway-certificates", cluster.path("configmaps"))).await?.is_some();
         let release = installed.release.with_context(|| {
             format!("nothing is changed: Helm has no release here. Apply this chart with defaultsOf={target} first")
         })?;
