@@ -70,7 +70,7 @@ store:
   # With cni.uninstall: delete the store's data, too.
   uninstall: false
   tls:
-    # Who issues its certificates: helm, cronJob (a Job in the cluster) or certmanager. Default: cronJob.
+    # Who issues its certificates: helm, cronJob (pods in the cluster) or certmanager. Default: cronJob.
     method: ~
   extraArgs: []
   resources: {}
@@ -732,10 +732,10 @@ operator:
   extraVolumes: []
   extraVolumeMounts: []
 
-# The Job that issues certificates, with the method cronJob. Default: the requests of initResources.
+# The pods that issue certificates, with the method cronJob. Default: the requests of initResources.
 certgen:
   resources: {}
-# Likewise the other Jobs, and the pods that clean the nodes.
+# Likewise the Jobs, and the pods that clean the nodes.
 jobResources: {}
 
 tls:

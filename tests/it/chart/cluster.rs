@@ -45,6 +45,7 @@ fn a_release_goes_through_its_life() {
         .stage("namespaces", in_cluster(removal::an_install_can_follow_an_uninstall_at_once))
         .stage("WireGuard", in_cluster(removal::the_fallback_of_wireguard_stays_as_long_as_the_datapath))
         .stage("methods", in_cluster(certificates::authorities_stay_when_the_method_changes))
+        .stage("a missing Secret", in_cluster(certificates::a_secret_that_goes_later_is_replaced))
         .stage("from the Job", in_cluster(certificates::the_way_back_takes_them_from_the_job))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))

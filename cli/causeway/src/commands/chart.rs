@@ -17,7 +17,13 @@ use k8s::{ApiServerOptions, Connection};
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
     /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace
-    Certificates(Object),
+    Certificates {
+        #[command(flatten)]
+        list: Object,
+        /// Go on running, and issue them again whenever a Secret is missing
+        #[arg(long)]
+        replace_missing: bool,
+    },
     /// Add the zone of ServiceImports to the Corefile of CoreDNS, and replace its pods
     Coredns(coredns::Args),
     /// Create the objects that a ConfigMap lists, unless they exist
@@ -77,8 +83,15 @@ pub(crate) struct Object {
 
 pub(crate) async fn run(command: Command) -> Result<ExitCode> {
     match command {
-        Command::Certificates(Object { namespace, name, api_server }) => {
-            certificates::issue(&Connection::open(&api_server).await?, &namespace, &name).await?;
+        Command::Certificates { list: Object { namespace, name, api_server }, replace_missing } => {
+            let connection = Connection::open(&api_server).await?;
+            certificates::issue(&connection, &namespace, &name).await?;
+            if replace_missing {
+                tokio::select! {
+                    failed = certificates::replace_missing(&connection, &namespace, &name) => failed?,
+                    ended = runtime::terminated() => drop(ended?),
+                }
+            }
         }
         Command::Coredns(args) => coredns::configure(&args).await?,
         Command::CreateMissing(Object { namespace, name, api_server }) => {

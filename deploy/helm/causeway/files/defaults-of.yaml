@@ -7,12 +7,12 @@ clustermesh.apiserver.tls.auto.method:
   since: 0.4.0
   before: helm
   default: cronJob
-  change: a Job issues and renews the mesh's certificates, from the same authority
+  change: a pod issues and a CronJob renews the mesh's certificates, from the same authority
 store.tls.method:
   since: 0.4.0
   before: helm
   default: cronJob
-  change: a Job issues the store's certificates, so each rendering of the chart is the same. `helm upgrade` keeps the authorities
+  change: a pod issues the store's certificates, so each rendering of the chart is the same. `helm upgrade` keeps the authorities
 
 cni.exclusive:
   since: 0.3.0

@@ -1,9 +1,14 @@
 //! Changes of who issues the certificates.
 
-use anyhow::{Context, Result, ensure};
-use serde_json::Value;
-use testbed::kubernetes::{Administrator, CHART};
+use std::os::unix::process::CommandExt;
+use std::process::{Command, Stdio};
 
+use anyhow::{Context, Result, ensure};
+use serde_json::{Value, json};
+use testbed::kubernetes::{Administrator, CHART, SETTLE};
+use testbed::{Binaries, wait_until};
+
+use super::store::pod::Pod;
 use super::{CORE, Cluster};
 use crate::chart::MESH;
 
@@ -28,6 +33,8 @@ pub(super) fn the_way_back_takes_them_from_the_job(cluster: &Cluster) -> Result<
     cluster.install("defaultsOf=0.4.0,hubble.enabled=false")?;
     run_job(cluster)?;
     ensure!(secrets_of_the_job(cluster)?.iter().any(|secret| secret["metadata"]["name"] == AUTHORITIES[0]));
+    // The command must not go by the defaults.
+    cluster.install("defaultsOf=0.3.0,hubble.enabled=false")?;
     Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.3.0 --context east --force")?;
     let left = secrets_of_the_job(cluster)?;
     ensure!(left.is_empty(), "Kubernetes would delete {:?}", left.iter().map(name).collect::<Vec<_>>());
@@ -64,6 +71,23 @@ pub(super) fn no_way_out_of_a_failed_move_loses_one(cluster: &Cluster) -> Result
     cluster.install("store.members=1")
 }
 
+/// Regression: a Job had run once, and then a prune or the way out of a failed upgrade deleted its Secrets for good.
+pub(super) fn a_secret_that_goes_later_is_replaced(cluster: &Cluster) -> Result<()> {
+    const CLIENT: &str = "causeway-store-client-cert";
+    let api = cluster.api;
+    remove_all(cluster)?;
+    cluster.install("defaultsOf=0.4.0")?;
+    let _issuer = start_issuer(cluster)?;
+    let authority_of = |name: &str| anyhow::Ok(api.get(&format!("{CORE}/secrets/{name}"))?["data"]["ca.crt"].take());
+    let are_issued = || {
+        ensure!(authority_of(CLIENT)? == authority_of(AUTHORITIES[0])?, "another authority has signed it");
+        Ok(())
+    };
+    wait_until("the certificates are issued", SETTLE, are_issued)?;
+    api.delete(&format!("{CORE}/secrets/{}", AUTHORITIES[0]))?;
+    wait_until("they are issued again", SETTLE, are_issued)
+}
+
 /// Also what Helm keeps, and what controllers would collect.
 fn remove_all(cluster: &Cluster) -> Result<()> {
     cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
@@ -73,6 +97,18 @@ fn remove_all(cluster: &Cluster) -> Result<()> {
         cluster.api.delete(&format!("{CORE}/secrets/{}", name(secret)?))?;
     }
     Ok(())
+}
+
+fn start_issuer(cluster: &Cluster) -> Result<Pod> {
+    const NAME: &str = "causeway-certificates";
+    cluster.api.log_in(NAME)?;
+    let container = cluster.container(NAME, 0)?;
+    let [command, args]: [Vec<String>; 2] = serde_json::from_value(json!([container["command"], container["args"]]))?;
+    let mut pod = Command::new("nsenter");
+    pod.arg(format!("--net=/run/netns/{}", cluster.mesh.cluster("east")?.store_netns));
+    pod.arg(Binaries::beside_us()?.causeway).args(&command[1..]).args(args);
+    pod.arg(format!("--k8s-kubeconfig-path={}", cluster.api.kubeconfig(NAME)));
+    Ok(Pod(pod.stdout(Stdio::null()).process_group(0).spawn()?))
 }
 
 fn run_job(cluster: &Cluster) -> Result<()> {

@@ -1,6 +1,6 @@
 //! The chart's store finds nodes for its members, replaces those that are lost, and its clients find them.
 
-mod pod;
+pub(super) mod pod;
 
 use std::time::Duration;
 

@@ -12,6 +12,8 @@ use crate::upgrade::release::V0_2;
 /// By these options the chart names the API server and the store. That of 0.2.0 has named the same ones by variables and files.
 const WIRING: [&str; 2] = ["k8s-api-server-urls", "k8s-files"];
 const PLACER: &str = "deployment.apps/causeway-store-placer\n";
+/// It has taken the place of a Job.
+const ISSUER: &str = "deployment.apps/causeway-certificates\n";
 
 fn upgrade(cluster: &Cluster) -> Result<()> {
     cluster.kubectl(&format!("apply --server-side --force-conflicts -f {CHART}/crds"))?;
@@ -52,6 +54,7 @@ fn has_its_settings(scene: &Scene, cluster: &Cluster) -> Result<()> {
     ensure!(now.options["defaults-of"] == scene.release.version, "{name}: {}", now.options["defaults-of"]);
     // The chart of 0.2.0 has itself chosen the store's node.
     let has = if scene.release == V0_2 { now.workloads.replace(PLACER, "") } else { now.workloads };
+    let has = has.replace(ISSUER, "");
     ensure!(has == before.workloads, "{name} had\n{}and has\n{has}", before.workloads);
     ensure!(!now.authorities.is_empty() && now.authorities == before.authorities, "{name} has other authorities");
     scene.causeway(cluster, "status --wait").map(drop)

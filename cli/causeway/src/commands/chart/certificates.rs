@@ -3,6 +3,7 @@
 //! An existing authority is used as it is. A certificate is issued again if its request or its authority has changed,
 //! or if half of its validity has passed.
 
+use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context, Result};
@@ -22,6 +23,9 @@ const MESH_AUTHORITY: &str = "cilium-ca";
 
 /// The field manager of certificates. A rollback to the method `helm` writes the same Secrets, and stops at fields of others.
 const HELM: &str = "helm";
+
+/// The time between two looks for missing Secrets.
+const POLL: Duration = Duration::from_secs(10);
 
 /// A certificate that the chart needs.
 #[derive(Deserialize)]
@@ -43,25 +47,57 @@ struct Secrets<'a> {
     namespace: &'a str,
     /// The ConfigMap with the requests. Kubernetes deletes the Secrets with it, except for [`MESH_AUTHORITY`].
     owner: Value,
+    requests: Vec<Request>,
 }
 
 pub(super) async fn issue(connection: &Connection, namespace: &str, name: &str) -> Result<()> {
-    let read = || format!("read the key requests.json of ConfigMap {namespace}/{name}");
-    let map = connection.get(&format!("/api/v1/namespaces/{namespace}/configmaps/{name}")).await.with_context(read)?;
-    let map = map.context("there is no such ConfigMap").with_context(read)?;
-    let requests = map["data"]["requests.json"].as_str().unwrap_or_default();
-    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": map["metadata"]["uid"]});
-    let secrets = Secrets { connection, namespace, owner };
-    for request in serde_json::from_str::<Vec<Request>>(requests).with_context(read)? {
-        let is_new = secrets.ensure(&request).await.with_context(|| format!("issue Secret {}", request.secret))?;
+    let secrets = Secrets::listed_in(connection, namespace, name).await?;
+    for request in &secrets.requests {
+        let is_new = secrets.ensure(request).await.with_context(|| format!("issue Secret {}", request.secret))?;
         print(&format!("{}: {}\n", request.secret, if is_new { "issued" } else { "unchanged" }))?;
     }
     Ok(())
 }
 
+/// Returns only if a missing Secret cannot be issued. One must be missing twice in a row, because Helm may just be replacing it.
+pub(super) async fn replace_missing(connection: &Connection, namespace: &str, name: &str) -> Result<()> {
+    let mut was_missing = false;
+    loop {
+        runtime::sleep(POLL).await;
+        let look = async { Secrets::listed_in(connection, namespace, name).await?.is_one_missing().await };
+        let is_missing = look.await.inspect_err(|error| eprintln!("warning: {error:#}")).unwrap_or(false);
+        if is_missing && was_missing {
+            issue(connection, namespace, name).await?;
+        }
+        was_missing = is_missing && !was_missing;
+    }
+}
+
 // === impl Secrets ===
 
-impl Secrets<'_> {
+impl<'a> Secrets<'a> {
+    async fn listed_in(connection: &'a Connection, namespace: &'a str, name: &str) -> Result<Self> {
+        let read = || format!("read the key requests.json of ConfigMap {namespace}/{name}");
+        let path = format!("/api/v1/namespaces/{namespace}/configmaps/{name}");
+        let map = connection.get(&path).await.with_context(read)?;
+        let map = map.context("there is no such ConfigMap").with_context(read)?;
+        let requests = map["data"]["requests.json"].as_str().unwrap_or_default();
+        let requests = serde_json::from_str(requests).with_context(read)?;
+        let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": map["metadata"]["uid"]});
+        Ok(Self { connection, namespace, owner, requests })
+    }
+
+    async fn is_one_missing(&self) -> Result<bool> {
+        let names: BTreeSet<&String> =
+            self.requests.iter().flat_map(|request| [&request.secret, &request.authority]).collect();
+        for name in names {
+            if self.connection.get(&self.path(name)).await?.is_none() {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
     /// Returns whether a certificate was issued.
     async fn ensure(&self, request: &Request) -> Result<bool> {
         let validity = request.days.map_or(VALIDITY, |days| days * Duration::from_secs(86_400));
@@ -70,8 +106,6 @@ impl Secrets<'_> {
             (self.path(&request.secret), format!("{} {}", request.common_name, request.hosts.join(",")));
         if let Some(secret) = self.connection.get(&path).await?
             && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
-            // One of Helm lasts ten years, and Helm may be about to delete it.
-            && (request.days.is_none() || self.owns(&secret))
             && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
             && Details::first(&text(&secret, "tls.crt").unwrap_or_default())
                 .is_some_and(|old| !old.is_due(SystemTime::now()))
@@ -82,7 +116,7 @@ impl Secrets<'_> {
         let CertifiedKey { certificate, key } = authority.issue(&request.common_name, &request.hosts, purpose)?;
         let files = [("ca.crt", authority.certificate()), ("tls.crt", &certificate), ("tls.key", &key)];
         let mut secret = self.secret(&request.secret, "kubernetes.io/tls", &files);
-        // After a failed upgrade, the next one deletes again what only the last good revision has. The Job does not run again then.
+        // After a failed upgrade, the next one deletes again what only the last good revision has.
         secret["metadata"]["annotations"] = json!({ISSUED_FOR: issued_for, "helm.sh/resource-policy": "keep"});
         self.connection.apply_as(HELM, &path, &secret).await?;
         Ok(true)
@@ -91,7 +125,7 @@ impl Secrets<'_> {
     async fn authority(&self, name: &str) -> Result<Authority> {
         if let Some(secret) = self.connection.get(&self.path(name)).await? {
             // Earlier versions gave it to the ConfigMap.
-            if name == MESH_AUTHORITY && self.owns(&secret) {
+            if name == MESH_AUTHORITY && secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"] {
                 self.connection.patch(&self.path(name), &json!({"metadata": {"ownerReferences": null}})).await?;
             }
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
@@ -101,10 +135,6 @@ impl Secrets<'_> {
         let secret = self.secret(name, "Opaque", &[("ca.crt", &certificate), ("ca.key", &key)]);
         self.connection.apply(&self.path(name), &secret).await?;
         Ok(authority)
-    }
-
-    fn owns(&self, secret: &Value) -> bool {
-        secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"]
     }
 
     fn path(&self, name: &str) -> String {

@@ -28,7 +28,7 @@ pub(super) struct Machine<'a> {
 }
 
 /// Dropping it kills its processes, as a power cut would.
-pub(super) struct Pod(Child);
+pub(in crate::chart::cluster) struct Pod(pub(in crate::chart::cluster) Child);
 
 impl<'a> Machine<'a> {
     pub(super) fn new(cluster: &'a Cluster, folder: &Path, place: (&'a str, &'a String, Ipv4Addr)) -> Result<Self> {

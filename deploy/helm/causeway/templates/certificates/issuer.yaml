@@ -1,22 +1,27 @@
+{{- /* The method cronJob: a pod issues the certificates, and a CronJob renews them. */}}
 {{- include "causeway.complete" . }}
+{{- /* Takes (list $ ARGUMENTS...). */}}
 {{- define "causeway.certificatesPod" -}}
-{{ include "causeway.scheduling" (list . .Values.operator "system-cluster-critical") }}
-{{ include "causeway.nonRoot" . }}
+{{- $root := first . -}}
+{{- /* What keeps operators apart would keep this pod off their nodes. */}}
+{{- $placement := pick $root.Values.operator "priorityClassName" "nodeSelector" "tolerations" }}
+{{- $_ := set $placement "affinity" (omit ($root.Values.operator.affinity | default dict) "podAntiAffinity") -}}
+{{ include "causeway.scheduling" (list $root $placement "system-cluster-critical") }}
+{{ include "causeway.nonRoot" $root }}
 serviceAccountName: causeway-certificates
-restartPolicy: OnFailure
 containers:
   - name: certificates
-    {{- include "causeway.unprivileged" . | nindent 4 }}
-    command: [causeway, chart, certificates, {{ quote .Release.Namespace }}, causeway-certificates]
-    env: {{- include "causeway.apiServerEnv" . | nindent 6 }}
-    {{- include "causeway.helperResources" (list . .Values.certgen.resources) | nindent 4 }}
+    {{- include "causeway.unprivileged" $root | nindent 4 }}
+    command: [causeway, chart, certificates, {{ quote $root.Release.Namespace }}, causeway-certificates]
+    args: {{ rest . | toJson }}
+    env: {{- include "causeway.apiServerEnv" $root | nindent 6 }}
+    {{- include "causeway.helperResources" (list $root $root.Values.certgen.resources) | nindent 4 }}
 {{- end }}
 
 {{- $requests := include "causeway.certificates" (list . "cronJob") }}
 {{- $secrets := list }}
 {{- range fromJsonArray $requests }}{{ $secrets = concat $secrets (list .secret .authority) }}{{ end }}
 {{- if $secrets }}
-{{- $pod := include "causeway.certificatesPod" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
@@ -31,14 +36,21 @@ rules:
   # Server-side apply names the Secret that it creates, so this right can be limited by name.
   - {apiGroups: [""], resources: [secrets], resourceNames: {{ uniq $secrets | toJson }}, verbs: [get, create, patch]}
 ---
-# A Job cannot be changed, so each version of it has another name.
-apiVersion: batch/v1
-kind: Job
-{{- $version := print $requests $pod .Values.tls.ca.cert | sha256sum | trunc 8 }}
-metadata: {{- include "causeway.metadata" (list . (print "causeway-certificates-" $version)) | nindent 2 }}
+# Not a Job, because Helm or a prune may delete a Secret after that has run, and nothing would run it again.
+apiVersion: apps/v1
+kind: Deployment
+metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
 spec:
+  replicas: 1
+  selector: {matchLabels: {k8s-app: causeway-certificates}}
+  {{- include "causeway.strategy" . | nindent 2 }}
   template:
-    spec: {{- $pod | nindent 6 }}
+    metadata:
+      labels: {k8s-app: causeway-certificates, app.kubernetes.io/part-of: causeway}
+      annotations:
+        causeway/requests: {{ print $requests .Values.tls.ca.cert | sha256sum | trunc 8 | quote }}
+        cluster-autoscaler.kubernetes.io/safe-to-evict: "true"
+    spec: {{- include "causeway.certificatesPod" (list . "--replace-missing") | nindent 6 }}
 {{- $schedules := dict "causeway-certificates" .Values.clustermesh.apiserver.tls.auto.schedule }}
 {{- if eq (include "causeway.hubbleIssuer" . | fromJson).method "cronJob" }}
   {{- with .Values.hubble.tls.auto.schedule }}
@@ -57,6 +69,7 @@ spec:
   jobTemplate:
     spec:
       template:
-        spec: {{- $pod | nindent 10 }}
+        spec: {{- include "causeway.certificatesPod" (list $) | nindent 10 }}
+          restartPolicy: OnFailure
 {{- end }}
 {{- end }}
