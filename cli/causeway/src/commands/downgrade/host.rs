@@ -142,6 +142,7 @@ impl Plan {
     /// The agent removes from the kernel what it no longer uses. The older one would not know of it.
     async fn restart_agent(&self, host: &Host) -> Result<()> {
         tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent"]))?;
+        print("Waiting for the agent. If you have stopped it, start it now.\n")?;
         let deadline = Instant::now() + host.wait;
         while !host.has_started().await {
             ensure!(
