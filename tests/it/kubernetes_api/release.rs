@@ -57,7 +57,9 @@ pub(super) fn certificates_outlive_upgrades(mesh: &mut Mesh) -> Result<()> {
     // Kubernetes deletes a Secret with its owner, and other clusters would refuse the next authority.
     let owners = |name: &str| anyhow::Ok(api.get(&format!("{SECRETS}/{name}"))?["metadata"]["ownerReferences"].take());
     ensure!(owners("cilium-ca")?.is_null(), "the mesh's authority would go with the release");
-    let metadata = json!({"name": "cilium-ca", "ownerReferences": owners("clustermesh-apiserver-server-cert")?});
+    let list = api.get("/api/v1/namespaces/kube-system/configmaps/causeway-certificates")?["metadata"].take();
+    let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": list["name"], "uid": list["uid"]});
+    let metadata = json!({"name": "cilium-ca", "ownerReferences": [owner]});
     api.apply(SECRETS, &json!({"apiVersion": "v1", "kind": "Secret", "metadata": metadata}))?;
     job()?;
     ensure!(owners("cilium-ca")?.is_null(), "the authority of an earlier version would go with the release");

@@ -54,6 +54,9 @@ pub(crate) enum Command {
         /// Then remove the store's label from the Nodes, and the operator's Lease, unless Causeway is installed
         #[arg(long)]
         remove_traces: bool,
+        /// Then delete this Secret, unless Causeway is installed; may be given several times
+        #[arg(long, value_name = "NAME")]
+        delete_secret: Vec<String>,
     },
     /// Open a TCP connection to each address, and print as JSON what became of them, with the time
     Probe {
@@ -106,9 +109,10 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
             return Ok(process.until_end().await?);
         }
         Command::CleanNode(node) => node.run().await?,
-        Command::WaitForNodes { set: Object { namespace, name, api_server }, remove_traces } => {
+        Command::WaitForNodes { set: Object { namespace, name, api_server }, remove_traces, delete_secret } => {
             let connection = Connection::open(&api_server).await?;
             uninstall::wait_for_nodes(&connection, &namespace, &name).await?;
+            uninstall::delete_secrets(&connection, &namespace, &delete_secret).await?;
             if remove_traces {
                 uninstall::remove_traces(&connection, &namespace).await?;
             }

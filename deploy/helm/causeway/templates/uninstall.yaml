@@ -7,6 +7,12 @@
 {{- if .Values.cni.uninstall }}
 {{- $cni := .Values.cni }}
 {{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
+{{- /* Helm keeps the certificates. The mesh's authority stays even now, because other clusters trust it. */}}
+{{- $secrets := list }}
+{{- range $method := list "helm" "cronJob" }}
+  {{- range include "causeway.certificates" (list $ $method) | fromJsonArray }}{{ $secrets = concat $secrets (list .secret .authority) }}{{ end }}
+{{- end }}
+{{- $secrets = without (uniq $secrets) "cilium-ca" }}
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-uninstall" "annotations" $hook) }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-uninstall" "annotations" $hook) }}
@@ -14,6 +20,9 @@ rules:
   - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway, causeway-uninstall], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-config], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
+  {{- with $secrets }}
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson . }}, verbs: [delete]}
+  {{- end }}
   {{- if .Values.store.uninstall }}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [causeway-operator], verbs: [delete]}
 ---
@@ -90,9 +99,13 @@ spec:
         - name: wait
           {{- include "causeway.unprivileged" . | nindent 10 }}
           command: [causeway, chart, wait-for-nodes, {{ quote .Release.Namespace }}, causeway-uninstall]
-          {{- if .Values.store.uninstall }}
-          args: [--remove-traces]
-          {{- end }}
+          args:
+            {{- if .Values.store.uninstall }}
+            - --remove-traces
+            {{- end }}
+            {{- range $secrets }}
+            - --delete-secret={{ . }}
+            {{- end }}
           {{- include "causeway.helperResources" (list . .Values.jobResources) | nindent 10 }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
 {{- end }}

@@ -23,21 +23,21 @@ pub(super) fn authorities_stay_when_the_method_changes(cluster: &Cluster) -> Res
             ensure!(now == first, "{methods:?}: running pods would refuse those that start after {method}");
         }
     }
-    Ok(())
+    // Regression: the revision that had taken them over did not list them, so Helm deleted them.
+    cluster.api.helm(&["rollback", "causeway"])?;
+    cluster.api.get(&format!("{CORE}/secrets/causeway-store-client-cert")).map(drop)
 }
 
-/// The older chart would delete the Job's ConfigMap with all that belongs to it, and a rollback knows only what is in the manifest.
+/// A rollback knows only what is in the manifest, and the older chart renews nothing that Helm has.
 pub(super) fn the_way_back_takes_them_from_the_job(cluster: &Cluster) -> Result<()> {
     let api = cluster.api;
     remove_all(cluster)?;
     cluster.install("defaultsOf=0.4.0,hubble.enabled=false")?;
     run_job(cluster)?;
     ensure!(secrets_of_the_job(cluster)?.iter().any(|secret| secret["metadata"]["name"] == AUTHORITIES[0]));
-    // The command must not go by the defaults.
-    cluster.install("defaultsOf=0.3.0,hubble.enabled=false")?;
     Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.3.0 --context east --force")?;
     let left = secrets_of_the_job(cluster)?;
-    ensure!(left.is_empty(), "Kubernetes would delete {:?}", left.iter().map(name).collect::<Vec<_>>());
+    ensure!(left.is_empty(), "Helm has not taken over {:?}", left.iter().map(name).collect::<Vec<_>>());
     ensure!(api.helm(&["get", "manifest", "causeway"])?.contains(" name: causeway-store-client-cert"));
     remove_all(cluster)?;
     cluster.install("store.members=1")
@@ -60,11 +60,10 @@ pub(super) fn no_way_out_of_a_failed_move_loses_one(cluster: &Cluster) -> Result
         ensure!(api.helm(&[&again[..], &["--wait", "--timeout=1s"]].concat()).is_err(), "the upgrade has not failed");
         run_job(cluster)?;
         api.helm(way_out)?;
-        let orphans = orphans(cluster)?;
+        expect_no_owners(cluster)?;
         for name in ["cilium-ca", "clustermesh-apiserver-server-cert", "clustermesh-apiserver-remote-cert"] {
             let authority = authority_of(name).with_context(|| format!("after {way_out:?}"))?;
             ensure!(authority == trusted, "after {way_out:?}, other clusters would refuse {name}");
-            ensure!(!orphans.iter().any(|orphan| orphan == name), "after {way_out:?}, Kubernetes would delete {name}");
         }
     }
     remove_all(cluster)?;
@@ -88,7 +87,7 @@ pub(super) fn a_secret_that_goes_later_is_replaced(cluster: &Cluster) -> Result<
     wait_until("they are issued again", SETTLE, are_issued)
 }
 
-/// Also what Helm keeps, and what controllers would collect.
+/// Also the certificates, which Helm keeps.
 fn remove_all(cluster: &Cluster) -> Result<()> {
     cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
     let list = cluster.api.get(&format!("{CORE}/secrets"))?;
@@ -116,11 +115,13 @@ fn run_job(cluster: &Cluster) -> Result<()> {
     cluster.run("causeway-certificates", &["certificates", "kube-system", "causeway-certificates"]).map(drop)
 }
 
-/// The names of the Secrets whose owner is gone.
-fn orphans(cluster: &Cluster) -> Result<Vec<String>> {
-    let owner = cluster.api.get(&format!("{CORE}/configmaps/causeway-certificates")).unwrap_or_default();
-    let is_orphan = |secret: &&Value| secret["metadata"]["ownerReferences"][0]["uid"] != owner["metadata"]["uid"];
-    secrets_of_the_job(cluster)?.iter().filter(is_orphan).map(|secret| name(secret).map(str::to_owned)).collect()
+/// Kubernetes would delete such a Secret with its owner, which a prune or a rollback may remove.
+fn expect_no_owners(cluster: &Cluster) -> Result<()> {
+    let list = cluster.api.get(&format!("{CORE}/secrets?fieldSelector=type!=helm.sh/release.v1"))?;
+    for secret in list["items"].as_array().context("a list has items")? {
+        ensure!(secret["metadata"]["ownerReferences"].is_null(), "{} has an owner", name(secret)?);
+    }
+    Ok(())
 }
 
 /// Returns the authorities.
@@ -130,17 +131,15 @@ fn change_to(cluster: &Cluster, method: &str) -> Result<Vec<Value>> {
     if method == "cronJob" {
         run_job(cluster)?;
     }
-    let orphans = orphans(cluster)?;
-    ensure!(orphans.is_empty(), "Kubernetes would delete {orphans:?}");
+    expect_no_owners(cluster)?;
     let data = |name: &str| anyhow::Ok(api.get(&format!("{CORE}/secrets/{name}"))?["data"].take());
     ensure!(data("causeway-store-client-cert")?["ca.crt"] == data(AUTHORITIES[0])?["ca.crt"]);
     AUTHORITIES.into_iter().map(data).collect()
 }
 
 fn secrets_of_the_job(cluster: &Cluster) -> Result<Vec<Value>> {
-    let list = cluster.api.get(&format!("{CORE}/secrets?fieldSelector=type!=helm.sh/release.v1"))?;
-    let secrets = list["items"].as_array().context("a list has items")?.iter();
-    Ok(secrets.filter(|secret| secret["metadata"]["ownerReferences"].is_array()).cloned().collect())
+    let mut list = cluster.api.get(&format!("{CORE}/secrets?labelSelector=causeway/issued-by=cronJob"))?;
+    Ok(serde_json::from_value(list["items"].take())?)
 }
 
 fn name(object: &Value) -> Result<&str> {

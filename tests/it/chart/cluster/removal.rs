@@ -76,7 +76,7 @@ pub(super) fn the_fallback_of_wireguard_stays_as_long_as_the_datapath(cluster: &
 pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
     const LEASE: &str = "/apis/coordination.k8s.io/v1/namespaces/kube-system/leases/causeway-operator";
     let api = cluster.api;
-    let values = "cni.uninstall=true,store.uninstall=true";
+    let values = "cni.uninstall=true,store.uninstall=true,store.tls.method=helm";
     cluster.install(values)?;
     let mut hooks = Objects::of(values);
     hooks.0.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"] == "post-delete");
@@ -90,14 +90,17 @@ pub(super) fn no_label_and_no_lease_stays(cluster: &Cluster) -> Result<()> {
         json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "left", "labels": {"causeway/store": "true"}}}),
         json!({"apiVersion": "coordination.k8s.io/v1", "kind": "Lease", "metadata": {"name": "causeway-operator", "namespace": "kube-system"}}),
     ])?;
-    let flag = hooks.container("wait")["args"][0].as_str().context("the Job has no argument")?;
+    let args = hooks.container("wait")["args"].as_array().context("the Job has no argument")?;
+    let command = ["wait-for-nodes", "kube-system", "causeway-uninstall"];
+    let command: Vec<&str> = command.into_iter().chain(args.iter().filter_map(Value::as_str)).collect();
     let traces = || {
-        cluster.run("causeway-uninstall", &["wait-for-nodes", "kube-system", "causeway-uninstall", flag])?;
-        anyhow::Ok([api.get(NODES)?.to_string().contains(r#""causeway/store""#), api.get(LEASE).is_ok()])
+        cluster.run("causeway-uninstall", &command)?;
+        let has_label = api.get(NODES)?.to_string().contains(r#""causeway/store""#);
+        anyhow::Ok([has_label, api.get(LEASE).is_ok(), api.get(&format!("{CORE}/secrets/causeway-store-ca")).is_ok()])
     };
-    ensure!(traces()? == [true; 2], "a running store has lost its nodes");
+    ensure!(traces()? == [true; 3], "a running store has lost its nodes or its authority");
     api.helm(&["uninstall", "causeway", "--no-hooks"])?;
     let left = traces()?;
-    ensure!(left == [false; 2], "the label and the Lease: {left:?}");
+    ensure!(left == [false; 3], "the label, the Lease and the authority: {left:?}");
     Ok(())
 }

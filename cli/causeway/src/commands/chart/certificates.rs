@@ -2,6 +2,8 @@
 //!
 //! An existing authority is used as it is. A certificate is issued again if its request or its authority has changed,
 //! or if half of its validity has passed.
+//!
+//! The Secrets have no owner, and Helm may adopt them. So no change of the method, by any upgrade or rollback, deletes one.
 
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
@@ -18,10 +20,13 @@ use serde_json::{Value, json};
 /// The annotation that says for which request a certificate was issued.
 const ISSUED_FOR: &str = "causeway/issued-for";
 
-/// The Secret of the mesh's authority. Other clusters trust it, so it outlives the release.
+/// The Secret of the mesh's authority. Other clusters trust it, so it is of no release.
 const MESH_AUTHORITY: &str = "cilium-ca";
 
-/// The field manager of certificates. A rollback to the method `helm` writes the same Secrets, and stops at fields of others.
+/// If this Secret is of the release, the chart of 0.3.0 takes Hubble's method for `helm`, and stops renewing it.
+const HUBBLE_SERVER: &str = "hubble-server-certs";
+
+/// The field manager of the Secrets. The method `helm` writes the same Secrets, and stops at fields of others.
 const HELM: &str = "helm";
 
 /// The time between two looks for missing Secrets.
@@ -45,8 +50,8 @@ struct Request {
 struct Secrets<'a> {
     connection: &'a Connection,
     namespace: &'a str,
-    /// The ConfigMap with the requests. Kubernetes deletes the Secrets with it, except for [`MESH_AUTHORITY`].
-    owner: Value,
+    /// The metadata of the ConfigMap with the requests.
+    list: Value,
     requests: Vec<Request>,
 }
 
@@ -83,8 +88,7 @@ impl<'a> Secrets<'a> {
         let map = map.context("there is no such ConfigMap").with_context(read)?;
         let requests = map["data"]["requests.json"].as_str().unwrap_or_default();
         let requests = serde_json::from_str(requests).with_context(read)?;
-        let owner = json!({"apiVersion": "v1", "kind": "ConfigMap", "name": name, "uid": map["metadata"]["uid"]});
-        Ok(Self { connection, namespace, owner, requests })
+        Ok(Self { connection, namespace, list: map["metadata"].clone(), requests })
     }
 
     async fn is_one_missing(&self) -> Result<bool> {
@@ -102,9 +106,8 @@ impl<'a> Secrets<'a> {
     async fn ensure(&self, request: &Request) -> Result<bool> {
         let validity = request.days.map_or(VALIDITY, |days| days * Duration::from_secs(86_400));
         let authority = self.authority(&request.authority).await?.valid_for(validity);
-        let (path, issued_for) =
-            (self.path(&request.secret), format!("{} {}", request.common_name, request.hosts.join(",")));
-        if let Some(secret) = self.connection.get(&path).await?
+        let issued_for = request.issued_for();
+        if let Some(secret) = self.read(&request.secret).await?
             && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
             && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
             && Details::first(&text(&secret, "tls.crt").unwrap_or_default())
@@ -116,25 +119,29 @@ impl<'a> Secrets<'a> {
         let CertifiedKey { certificate, key } = authority.issue(&request.common_name, &request.hosts, purpose)?;
         let files = [("ca.crt", authority.certificate()), ("tls.crt", &certificate), ("tls.key", &key)];
         let mut secret = self.secret(&request.secret, "kubernetes.io/tls", &files);
-        // After a failed upgrade, the next one deletes again what only the last good revision has.
-        secret["metadata"]["annotations"] = json!({ISSUED_FOR: issued_for, "helm.sh/resource-policy": "keep"});
-        self.connection.apply_as(HELM, &path, &secret).await?;
+        secret["metadata"]["annotations"][ISSUED_FOR] = json!(issued_for);
+        self.connection.apply_as(HELM, &self.path(&request.secret), &secret).await?;
         Ok(true)
     }
 
     async fn authority(&self, name: &str) -> Result<Authority> {
-        if let Some(secret) = self.connection.get(&self.path(name)).await? {
-            // Earlier versions gave it to the ConfigMap.
-            if name == MESH_AUTHORITY && secret["metadata"]["ownerReferences"][0]["uid"] == self.owner["uid"] {
-                self.connection.patch(&self.path(name), &json!({"metadata": {"ownerReferences": null}})).await?;
-            }
+        if let Some(secret) = self.read(name).await? {
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
             return Authority::load(&pair).with_context(|| format!("use Secret {name}"));
         }
         let (authority, CertifiedKey { certificate, key }) = Authority::create(name)?;
         let secret = self.secret(name, "Opaque", &[("ca.crt", &certificate), ("ca.key", &key)]);
-        self.connection.apply(&self.path(name), &secret).await?;
+        self.connection.apply_as(HELM, &self.path(name), &secret).await?;
         Ok(authority)
+    }
+
+    /// Takes it from the ConfigMap, to which earlier releases have given it.
+    async fn read(&self, name: &str) -> Result<Option<Value>> {
+        let secret = self.connection.get(&self.path(name)).await?;
+        if secret.as_ref().is_some_and(|it| it["metadata"]["ownerReferences"][0]["name"] == self.list["name"]) {
+            self.connection.patch(&self.path(name), &json!({"metadata": {"ownerReferences": null}})).await?;
+        }
+        Ok(secret)
     }
 
     fn path(&self, name: &str) -> String {
@@ -143,11 +150,31 @@ impl<'a> Secrets<'a> {
 
     fn secret(&self, name: &str, kind: &str, files: &[(&str, &str)]) -> Value {
         let data: Value = files.iter().map(|(name, text)| (*name, BASE64_STANDARD.encode(text))).collect();
-        let mut metadata = json!({"name": name});
-        if name != MESH_AUTHORITY {
-            metadata["ownerReferences"] = json!([self.owner]);
-        }
+        let metadata = if name == MESH_AUTHORITY { json!({"name": name}) } else { self.metadata(name) };
         json!({"apiVersion": "v1", "kind": "Secret", "type": kind, "metadata": metadata, "data": data})
+    }
+
+    /// It is of the ConfigMap's release, if that has one.
+    fn metadata(&self, name: &str) -> Value {
+        let mut labels = json!({"causeway/issued-by": "cronJob"});
+        let mut annotations = json!({"helm.sh/resource-policy": "keep"});
+        for key in ["meta.helm.sh/release-name", "meta.helm.sh/release-namespace"] {
+            if let Some(value) = self.list["annotations"].get(key).filter(|_| name != HUBBLE_SERVER) {
+                annotations[key] = value.clone();
+                labels["app.kubernetes.io/managed-by"] = json!("Helm");
+            }
+        }
+        json!({"name": name, "labels": labels, "annotations": annotations})
+    }
+}
+
+// === impl Request ===
+
+impl Request {
+    /// With its days, it differs from what the method `helm` writes. That then does not keep a certificate which nobody would renew.
+    fn issued_for(&self) -> String {
+        let days = self.days.map(|days| format!(" for {days} days")).unwrap_or_default();
+        format!("{} {}{days}", self.common_name, self.hosts.join(","))
     }
 }
 

@@ -96,6 +96,16 @@ async fn is_installed(connection: &Connection, namespace: &str) -> Result<bool> 
     Ok(false)
 }
 
+pub(super) async fn delete_secrets(connection: &Connection, namespace: &str, names: &[String]) -> Result<()> {
+    if is_installed(connection, namespace).await? {
+        return Ok(());
+    }
+    for name in names {
+        connection.delete(&format!("/api/v1/namespaces/{namespace}/secrets/{name}")).await?;
+    }
+    Ok(())
+}
+
 /// Removes what the release's processes have written outside of its objects.
 pub(super) async fn remove_traces(connection: &Connection, namespace: &str) -> Result<()> {
     if is_installed(connection, namespace).await? {

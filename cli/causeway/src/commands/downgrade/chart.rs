@@ -72,7 +72,7 @@ impl Plan {
     pub(super) async fn carry_out(self, cluster: &Cluster) -> Result<()> {
         self.release.upgrade(cluster, &self.values).await?;
         if self.had_job {
-            // The first has taken over the Job's certificates by hooks, of which a rollback knows nothing.
+            // The first has taken over the certificates of an earlier release's Job by hooks, of which a rollback knows nothing.
             self.release.upgrade(cluster, &self.values).await?;
             keep_authorities(cluster).await?;
         }

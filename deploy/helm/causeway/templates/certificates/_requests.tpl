@@ -54,7 +54,12 @@ Its members have one more, so that no client can act as a member.
 {{- if eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" (last .)) (first .).Release.Name }}true{{ end }}
 {{- end }}
 
-{{/* Takes a Secret of the cluster. Whether the Job of the method cronJob has written it. */}}
+{{/* Takes a Secret of the cluster. Whether the Job of an earlier release has written it, and Kubernetes deletes it with that ConfigMap. */}}
 {{- define "causeway.isOfJob" }}
 {{- range dig "metadata" "ownerReferences" list . }}{{ if eq .name "causeway-certificates" }}true{{ end }}{{ end }}
+{{- end }}
+
+{{/* Takes a Secret of the cluster. The method that has written it; nothing for those of earlier releases. */}}
+{{- define "causeway.issuedBy" }}
+{{- dig "metadata" "labels" "causeway/issued-by" "" . }}
 {{- end }}

@@ -5,7 +5,7 @@
 {{- $isOwnedByJob := false }}
 {{- range include "causeway.certificates" (list . "helm") | fromJsonArray }}{{ $ofHelm = concat $ofHelm (list .secret .authority) }}{{ end }}
 
-{{- /* The Job goes on with Helm's authorities, and with those certificates that it would issue for ten years, too. */}}
+{{- /* The issuer goes on with Helm's authorities, and with those certificates that it would issue for ten years, too. */}}
 {{- $inherited := list }}
 {{- range include "causeway.certificates" (list . "cronJob") | fromJsonArray }}
   {{- $hasJob = true }}
@@ -15,18 +15,18 @@
 {{- /* helm.yaml keeps the mesh's authority. */}}
 {{- range without (uniq $inherited) "cilium-ca" }}
 {{- $secret := lookup "v1" "Secret" $.Release.Namespace . }}
-{{- if and (include "causeway.isOfRelease" (list $ $secret)) (not (has . $ofHelm)) }}
+{{- if and (include "causeway.isOfRelease" (list $ $secret)) (ne (include "causeway.issuedBy" $secret) "cronJob") (not (has . $ofHelm)) }}
 ---
 apiVersion: v1
 kind: Secret
 type: {{ $secret.type }}
-metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
-  annotations: {{ pick $secret.metadata.annotations "causeway/issued-for" | toJson }}
+metadata: {{- include "causeway.metadata" (list $ . (dict "causeway/issued-by" "helm")) | nindent 2 }}
+  annotations: {{ set (pick $secret.metadata.annotations "causeway/issued-for") "helm.sh/resource-policy" "keep" | toJson }}
 data: {{ toJson $secret.data }}
 {{- end }}
 {{- end }}
 
-{{- /* Kubernetes deletes the Job's Secrets together with its ConfigMap. */}}
+{{- /* Kubernetes deletes the Secrets of an earlier release's Job together with its ConfigMap. */}}
 {{- range uniq $ofHelm }}
   {{- if include "causeway.isOfJob" (lookup "v1" "Secret" $.Release.Namespace .) }}{{ $isOwnedByJob = true }}{{ end }}
 {{- end }}

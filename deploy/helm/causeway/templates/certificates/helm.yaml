@@ -1,5 +1,6 @@
 {{- include "causeway.complete" . }}
 {{- /* An upgrade keeps what is in the cluster. A certificate is issued again only if its request or its authority has changed. */}}
+{{- /* Helm deletes none: the revision that it goes to may need them without listing them. */}}
 {{- $days := 3650 }}
 {{- $authorities := dict }}
 {{- $ours := list }}
@@ -28,17 +29,16 @@
 {{- $authority := get $authorities .authority }}
 {{- $request := print .commonName " " (join "," .hosts) }}
 {{- $old := lookup "v1" "Secret" $.Release.Namespace .secret }}
-{{- $labels := dict }}
-{{- $annotations := dict "causeway/issued-for" $request }}
-{{- /* Helm refuses a Secret that the Job has made. A hook may replace it, and marks it so that the next upgrade adopts it. */}}
-{{- /* After a failed upgrade, the last good revision may still have that Secret, and Helm would delete it after the hook. */}}
-{{- $isTakenOver := and (include "causeway.isOfJob" $old) (not (include "causeway.isOfRelease" (list $ $old))) }}
+{{- $labels := dict "causeway/issued-by" "helm" }}
+{{- $annotations := dict "causeway/issued-for" $request "helm.sh/resource-policy" "keep" }}
+{{- $issuedFor := dig "metadata" "annotations" "causeway/issued-for" "" $old }}
+{{- /* Helm refuses a Secret of another release, or of an earlier Job. A hook may replace it, and marks it so that the next upgrade adopts it. */}}
+{{- $isTakenOver := and $issuedFor (not (include "causeway.isOfRelease" (list $ $old))) }}
 {{- if $isTakenOver }}
-  {{- $labels = dict "app.kubernetes.io/managed-by" "Helm" }}
+  {{- $_ := set $labels "app.kubernetes.io/managed-by" "Helm" }}
   {{- $_ := merge $annotations (dict
     "helm.sh/hook" "pre-install,pre-upgrade"
     "helm.sh/hook-delete-policy" "before-hook-creation"
-    "helm.sh/resource-policy" "keep"
     "meta.helm.sh/release-name" $.Release.Name
     "meta.helm.sh/release-namespace" $.Release.Namespace
   ) }}
@@ -49,7 +49,7 @@ kind: Secret
 type: kubernetes.io/tls
 metadata: {{- include "causeway.metadata" (list $ .secret $labels) | nindent 2 }}
   annotations: {{ toJson $annotations }}
-{{- if and (not $isTakenOver) (eq (dig "metadata" "annotations" "causeway/issued-for" "" $old) $request) (eq (dig "data" "ca.crt" "" $old) (b64enc $authority.Cert)) }}
+{{- if and (not $isTakenOver) (eq $issuedFor $request) (eq (dig "data" "ca.crt" "" $old) (b64enc $authority.Cert)) }}
 data: {{ toJson $old.data }}
 {{- else }}
 {{- $hosts := include "causeway.hosts" .hosts | fromJson }}
@@ -65,11 +65,14 @@ data:
 ---
 apiVersion: v1
 kind: Secret
+{{- if eq . "cilium-ca" }}
 metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
-  {{- if eq . "cilium-ca" }}
-  # Other clusters trust this authority, so it outlives the release.
+  # Other clusters trust this authority, so no prune removes it either.
   annotations: {{ include "causeway.kept" $ }}
-  {{- end }}
+{{- else }}
+metadata: {{- include "causeway.metadata" (list $ . (dict "causeway/issued-by" "helm")) | nindent 2 }}
+  annotations: {helm.sh/resource-policy: keep}
+{{- end }}
 data:
   ca.crt: {{ b64enc (get $authorities .).Cert }}
   ca.key: {{ b64enc (get $authorities .).Key }}

@@ -43,9 +43,9 @@ free for the authority that the clusters will share.
   {{- $method = "none" }}
 {{- else if not $method }}
   {{- $method = $ofMesh | default (ternary "helm" "cronJob" (eq .Values.store.tls.method "helm")) }}
-  {{- /* Helm cannot take over a Secret of the Job, and would delete its own just after the Job has found it good. */}}
+  {{- /* An upgrade leaves the method as it is. */}}
   {{- with and (ne $method "certmanager") (or (not $isMeshed) $mesh.enabled) (lookup "v1" "Secret" .Release.Namespace "hubble-server-certs") }}
-    {{- $method = ternary "helm" "cronJob" (eq (dig "metadata" "annotations" "meta.helm.sh/release-name" "" .) $.Release.Name) }}
+    {{- $method = include "causeway.issuedBy" . | default (ternary "cronJob" "helm" (empty (include "causeway.isOfRelease" (list $ .)))) }}
   {{- end }}
 {{- else if and (eq $method "helm") $ofMesh (ne $ofMesh "helm") (not .Values.tls.ca.cert) (include "causeway.isOffline" .) }}
   {{- /* Each rendering would replace the authority of the mesh. */}}
