@@ -67,8 +67,10 @@ impl Row {
     pub fn still_leads_to(self, id: u16, ifindex: u32, [first, second, third]: [u32; 3]) -> bool {
         after_all_reads();
         let now = self.macs();
-        // One branch for the verifier.
-        u32::from(self.id() ^ id) | (self.ifindex() ^ ifindex) | (now[0] ^ first) | (now[1] ^ second) | (now[2] ^ third) == 0
+        // Differing bits, so that the verifier has one branch.
+        let of_macs = (now[0] ^ first) | (now[1] ^ second) | (now[2] ^ third);
+        let of_device = u32::from(self.id() ^ id) | (self.ifindex() ^ ifindex);
+        of_macs | of_device == 0
     }
 
     #[inline(always)]
