@@ -121,7 +121,7 @@ pub fn exempts_translated_reply<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>)
 #[inline(always)]
 pub fn note_way(trace: &mut TraceContext, tunnel: u32, identity: u32) {
     if is_on() {
-        trace.flags = encrypted_flag(tunnel, identity) as u8;
+        trace.flags = (trace.flags & !EventFlags::ENCRYPTED) | encrypted_flag(tunnel, identity) as u8;
     }
 }
 

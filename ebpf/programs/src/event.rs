@@ -16,13 +16,14 @@ use aya_ebpf::{
         bpf_get_hash_recalc, bpf_ktime_get_ns, bpf_ringbuf_reserve, bpf_ringbuf_submit, bpf_skb_load_bytes,
     },
 };
-use core::ffi::c_void;
+use core::{ffi::c_void, mem::transmute};
 use ebpf_abi::{
     CAPTURE_BYTES, ConfigCell, CtKey, Direction, EVENT_LOST, Event, EventFlags, EventKind, FlowState, Mark,
     MonitorLevel, Translation,
 };
 
 /// The values that all events of a packet have in common.
+#[repr(C, align(8))]
 pub struct TraceContext {
     pub src_identity: u32,
     pub dst_identity: u32,
@@ -31,8 +32,7 @@ pub struct TraceContext {
     pub direction: u8,
     /// A [`FlowState`].
     pub state: u8,
-    pub v6: bool,
-    /// The [`EventFlags`] that hold if the packet is forwarded.
+    /// [`EventFlags`]: the packet's family, and what holds if it is forwarded.
     pub flags: u8,
     /// 0: no monitor is connected. Otherwise the aggregation level plus one.
     monitor: u8,
@@ -49,14 +49,15 @@ impl TraceContext {
             to_endpoint: 0,
             direction,
             state: FlowState::UNKNOWN,
-            v6,
-            flags: 0,
+            flags: if v6 { EventFlags::IPV6 } else { 0 },
             monitor,
         }
     }
 }
 
 /// What distinguishes one event of a trace from the others.
+#[derive(Default)]
+#[repr(C)]
 struct Detail {
     kind: u8,
     code: u8,
@@ -65,7 +66,8 @@ struct Detail {
     verdict: i32,
     dport: u16,
     line: u16,
-    file: u8,
+    /// Wider than in the event, so that there is no padding.
+    file: u32,
 }
 
 /// A packet enters the node's programs. Not reported from level low on.
@@ -86,30 +88,14 @@ pub fn handed_on(skb: Skb, trace: &TraceContext, point: u8, report: bool) {
 
 #[inline(always)]
 fn emit_trace(skb: Skb, trace: &TraceContext, point: u8) {
-    emit(
-        skb.0,
-        trace,
-        &Detail { kind: EventKind::TRACE, code: point, matched: 0, flags: 0, verdict: 0, dport: 0, line: 0, file: 0 },
-    );
+    emit(skb, trace, Detail { kind: EventKind::TRACE, code: point, ..Detail::default() });
 }
 
 #[inline(always)]
 pub fn dropped(skb: Skb, trace: &TraceContext, fault: Fault) {
     if trace.monitor != 0 {
-        emit(
-            skb.0,
-            trace,
-            &Detail {
-                kind: EventKind::DROP,
-                code: fault.code(),
-                matched: 0,
-                flags: 0,
-                verdict: 0,
-                dport: 0,
-                line: fault.line(),
-                file: fault.file(),
-            },
-        );
+        let (line, file) = (fault.line(), fault.file().into());
+        emit(skb, trace, Detail { kind: EventKind::DROP, code: fault.code(), line, file, ..Detail::default() });
     }
 }
 
@@ -130,11 +116,9 @@ pub fn verdict(
             Some(fault) => -i32::from(fault.code()),
             None => 0,
         };
-        emit(
-            skb.0,
-            trace,
-            &Detail { kind: EventKind::VERDICT, code: proto, matched, flags, verdict, dport, line: 0, file: 0 },
-        );
+        let detail =
+            Detail { kind: EventKind::VERDICT, code: proto, matched, flags, verdict, dport, ..Detail::default() };
+        emit(skb, trace, detail);
     }
 }
 
@@ -222,10 +206,31 @@ fn reserve(direction: u8, len: u32) -> *mut Event {
     event.cast()
 }
 
-/// Not inlined: the callers stay small, and this costs nothing until it is called.
+#[inline(always)]
+fn emit(skb: Skb, trace: &TraceContext, detail: Detail) {
+    const { assert!(size_of::<TraceContext>() == size_of::<[u64; 2]>()) };
+    // SAFETY: both are numbers without padding, and the context is aligned.
+    unsafe {
+        let [trace_low, trace_high] = core::ptr::from_ref(trace).cast::<[u64; 2]>().read_volatile();
+        let [detail_low, detail_high] = transmute::<Detail, [u64; 2]>(detail);
+        submit_event(skb.0, trace_low, trace_high, detail_low, detail_high);
+    }
+}
+
+/// Global, as those of `subprogram`, because nearly every path ends here. So it takes its structures as numbers.
+#[unsafe(no_mangle)]
 #[inline(never)]
-fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
+extern "C" fn submit_event(
+    skb: *mut __sk_buff,
+    trace_low: u64,
+    trace_high: u64,
+    detail_low: u64,
+    detail_high: u64,
+) -> i32 {
     let skb = Skb(skb);
+    // SAFETY: any bytes are a value of both.
+    let trace = unsafe { transmute::<[u64; 2], TraceContext>([trace_low, trace_high]) };
+    let detail = unsafe { transmute::<[u64; 2], Detail>([detail_low, detail_high]) };
     let event = reserve(trace.direction, skb.len());
     if event.is_null() {
         return 0;
@@ -246,12 +251,11 @@ fn emit(skb: *mut __sk_buff, trace: &TraceContext, detail: &Detail) -> i32 {
         (*event).verdict = detail.verdict;
         (*event).state = trace.state;
         (*event).flags = detail.flags
-            | if detail.kind == EventKind::DROP { 0 } else { trace.flags }
+            | if detail.kind == EventKind::DROP { trace.flags & EventFlags::IPV6 } else { trace.flags }
             | if encryption::is_on() && Mark(skb.mark()).is_decrypted() { EventFlags::ENCRYPTED } else { 0 }
-            | if trace.v6 { EventFlags::IPV6 } else { 0 }
             | if trace.direction == Direction::EGRESS { EventFlags::EGRESS } else { 0 };
         (*event).matched = detail.matched;
-        (*event).file = detail.file;
+        (*event).file = detail.file as u8;
         (*event).line = detail.line;
         (*event).dport = detail.dport;
         (*event).captured = 0;
