@@ -25,6 +25,11 @@ fn a_clash_is_refused_unless_different_nodes_would_do() {
             ("healthPort=4244", "healthPort and hubble.listenAddress are both 4244"),
             ("store.peerPort=12381", "store.metricsPort and store.peerPort are both 12381"),
             (
+                "healthPort=8080,ingressController.enabled=true,ingressController.loadbalancerMode=shared,\
+                 ingressController.hostNetwork.enabled=true",
+                "healthPort and ingressController.hostNetwork.sharedListenerPort are both 8080",
+            ),
+            (
                 &format!("{MESH},prometheus.enabled=true,clustermesh.apiserver.healthPort=9962"),
                 "prometheus.port and clustermesh.apiserver.healthPort are both 9962",
             ),

@@ -69,6 +69,12 @@ different nodes, so their clashes are printed, one on each line.
 {{- with include "causeway.envoyMetricsPort" . }}
   {{- $all = append $all (dict "pod" "causeway-envoy" "value" "envoy.prometheus.port" "port" .) }}
 {{- end }}
+{{- with .Values.ingressController }}
+  {{- /* Otherwise Envoy may never listen there, or only on some nodes. */}}
+  {{- if and .enabled .hostNetwork.enabled (eq .loadbalancerMode "shared") (not .hostNetwork.nodes.matchLabels) }}
+    {{- $all = append $all (dict "pod" "causeway-envoy" "value" "ingressController.hostNetwork.sharedListenerPort" "port" .hostNetwork.sharedListenerPort) }}
+  {{- end }}
+{{- end }}
 {{- $daemons := list "causeway" "causeway-envoy" }}
 {{- $onEveryNode := ternary $daemons list (not (or (omit .Values.nodeSelector "kubernetes.io/os") .Values.affinity)) }}
 {{- range $index, $one := $all }}
