@@ -10,7 +10,7 @@ use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
 use crate::commands::defaults::Installed;
 
 /// Values that 0.2.0 does not follow, the one that turns each off, and what is lost then.
-const LACKING: [(&str, &str, &str); 12] = [
+const LACKING: [(&str, &str, &str); 14] = [
     (
         "encryption.enabled",
         "false",
@@ -31,6 +31,8 @@ const LACKING: [(&str, &str, &str); 12] = [
     ("envoyConfig.enabled", "false", "CiliumEnvoyConfigs have no effect"),
     ("l7Proxy", "false", "Ports with rules for HTTP or TLS allow nothing"),
     ("hubble.enabled", "false", "Hubble records no flows"),
+    ("hubble.relay.enabled", "false", "Hubble's relay ends"),
+    ("hubble.ui.enabled", "false", "Hubble's UI ends"),
 ];
 
 const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
@@ -84,7 +86,7 @@ impl Plan {
     }
 }
 
-/// The older chart removes the Job's ConfigMap, and Kubernetes would delete the authorities that belong to it.
+/// The older chart removes the ConfigMap of an earlier release's Job, and Kubernetes would delete the authorities that belong to it.
 async fn keep_authorities(cluster: &Cluster) -> Result<()> {
     let patch = json!({"metadata": {"ownerReferences": null}});
     for name in ["causeway-store-ca", "causeway-store-peer-ca", "causeway-hubble-ca"] {
