@@ -62,6 +62,42 @@ pub(super) fn helm_takes_them_from_the_job_of_0_3(cluster: &Cluster) -> Result<(
     expect_no_owners(cluster)
 }
 
+/// Regression: its certificates stayed, and would have run out after 90 days.
+pub(super) fn other_methods_go_on_with_the_authority_of_cert_manager(cluster: &Cluster) -> Result<()> {
+    const MARK: &str = "cert-manager.io/certificate-name";
+    let api = cluster.api;
+    let secret = |name: &str| api.get(&format!("{CORE}/secrets/{name}"));
+    remove_all(cluster)?;
+    cluster.install("store.tls.method=helm,hubble.enabled=false")?;
+    for method in ["helm", "cronJob"] {
+        // As cert-manager leaves them: it keeps the metadata of a Secret that it takes over.
+        let (mut authority, mut client) = (secret(AUTHORITIES[0])?, secret(CLIENT)?);
+        let pair = authority["data"].take();
+        authority["data"] = json!({"ca.crt": pair["ca.crt"], "tls.crt": pair["ca.crt"], "tls.key": pair["ca.key"]});
+        for object in [&mut authority, &mut client] {
+            let name = name(object)?.to_owned();
+            let old = object["metadata"].take();
+            object["metadata"] = json!({"name": name, "labels": old["labels"], "annotations": old["annotations"]});
+            object["metadata"]["annotations"][MARK] = json!(name);
+            api.delete(&format!("{CORE}/secrets/{name}"))?;
+            api.apply(&format!("{CORE}/secrets"), object)?;
+        }
+        cluster.install(&format!("store.tls.method={method},hubble.enabled=false"))?;
+        if method == "cronJob" {
+            issue(cluster)?;
+        }
+        let now = secret(CLIENT)?;
+        ensure!(now["data"]["tls.crt"] != client["data"]["tls.crt"], "{method}: nobody would renew the certificate");
+        ensure!(now["metadata"]["annotations"][MARK].is_null(), "{method}: it would be issued again and again");
+        ensure!(now["data"]["ca.crt"] == pair["ca.crt"], "{method}: running pods would refuse those that start now");
+        ensure!(secret(AUTHORITIES[0])?["data"]["ca.key"] == pair["ca.key"], "{method}: 0.3.0 would find no key");
+        // Helm adopts what its hooks have written.
+        cluster.install(&format!("store.tls.method={method},hubble.enabled=false"))?;
+        ensure!(secret(CLIENT)?["data"] == now["data"]);
+    }
+    Ok(())
+}
+
 /// A release moves on to the issuer in the same step as to today's chart. Without controllers, an upgrade that waits fails.
 pub(super) fn no_way_out_of_a_failed_move_loses_one(cluster: &Cluster) -> Result<()> {
     const UPGRADE: [&str; 4] = ["upgrade", "causeway", CHART, "--reset-then-reuse-values"];
@@ -105,7 +141,7 @@ pub(super) fn a_secret_that_goes_later_is_replaced(cluster: &Cluster) -> Result<
 }
 
 /// Also the certificates, which Helm keeps.
-fn remove_all(cluster: &Cluster) -> Result<()> {
+pub(super) fn remove_all(cluster: &Cluster) -> Result<()> {
     cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
     let list = cluster.api.get(&format!("{CORE}/secrets"))?;
     let secrets = list["items"].as_array().context("a list has items")?.iter();
@@ -150,7 +186,7 @@ fn issue_as_0_3(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
-fn chart_of(commit: &str) -> Result<String> {
+pub(super) fn chart_of(commit: &str) -> Result<String> {
     let chart = crate::released::charts().into_iter().find(|it| it.iter().any(|part| part == commit));
     Ok(chart.with_context(|| format!("release {commit} has no chart"))?.display().to_string())
 }
@@ -177,7 +213,7 @@ fn change_to(cluster: &Cluster, method: &str) -> Result<Vec<Value>> {
     AUTHORITIES.into_iter().map(data).collect()
 }
 
-fn authority_of(cluster: &Cluster, secret: &str) -> Result<Value> {
+pub(super) fn authority_of(cluster: &Cluster, secret: &str) -> Result<Value> {
     Ok(cluster.api.get(&format!("{CORE}/secrets/{secret}"))?["data"]["ca.crt"].take())
 }
 

@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use certificates::authority::{Authority, CertifiedKey, VALIDITY};
 use certificates::{Details, Purpose};
@@ -28,6 +28,9 @@ const HUBBLE_SERVER: &str = "hubble-server-certs";
 
 /// The field manager of the Secrets. The method `helm` writes the same Secrets, and stops at fields of others.
 const HELM: &str = "helm";
+
+/// cert-manager marks its Secrets so. They stay when their Certificates go, and nobody renews them.
+const OF_CERT_MANAGER: &str = "cert-manager.io/certificate-name";
 
 /// The time between two looks for missing Secrets.
 const POLL: Duration = Duration::from_secs(10);
@@ -57,10 +60,15 @@ struct Secrets<'a> {
 
 pub(super) async fn issue(connection: &Connection, namespace: &str, name: &str) -> Result<()> {
     let secrets = Secrets::listed_in(connection, namespace, name).await?;
+    let mut failed = Vec::new();
+    // One unusable authority must not hold up the certificates of the others.
     for request in &secrets.requests {
-        let is_new = secrets.ensure(request).await.with_context(|| format!("issue Secret {}", request.secret))?;
-        print(&format!("{}: {}\n", request.secret, if is_new { "issued" } else { "unchanged" }))?;
+        match secrets.ensure(request).await {
+            Ok(is_new) => print(&format!("{}: {}\n", request.secret, if is_new { "issued" } else { "unchanged" }))?,
+            Err(error) => failed.push(format!("issue Secret {}: {error:#}", request.secret)),
+        }
     }
+    ensure!(failed.is_empty(), "{}", failed.join("\n"));
     Ok(())
 }
 
@@ -95,7 +103,9 @@ impl<'a> Secrets<'a> {
         let names: BTreeSet<&String> =
             self.requests.iter().flat_map(|request| [&request.secret, &request.authority]).collect();
         for name in names {
-            if self.connection.get(&self.path(name)).await?.is_none() {
+            let Some(secret) = self.connection.get(&self.path(name)).await? else { return Ok(true) };
+            // cert-manager writes until its Certificate is pruned, which may be after our start.
+            if is_of_cert_manager(&secret) && self.requests.iter().any(|request| request.secret == *name) {
                 return Ok(true);
             }
         }
@@ -107,7 +117,9 @@ impl<'a> Secrets<'a> {
         let validity = request.days.map_or(VALIDITY, |days| days * Duration::from_secs(86_400));
         let authority = self.authority(&request.authority).await?.valid_for(validity);
         let issued_for = request.issued_for();
-        if let Some(secret) = self.read(&request.secret).await?
+        let old = self.read(&request.secret).await?;
+        let was_of_cert_manager = old.as_ref().is_some_and(is_of_cert_manager);
+        if let Some(secret) = old.filter(|_| !was_of_cert_manager)
             && secret["metadata"]["annotations"][ISSUED_FOR] == issued_for
             && text(&secret, "ca.crt").is_ok_and(|text| text == authority.certificate())
             && Details::first(&text(&secret, "tls.crt").unwrap_or_default())
@@ -121,11 +133,21 @@ impl<'a> Secrets<'a> {
         let mut secret = self.secret(&request.secret, "kubernetes.io/tls", &files);
         secret["metadata"]["annotations"][ISSUED_FOR] = json!(issued_for);
         self.connection.apply_as(HELM, &self.path(&request.secret), &secret).await?;
+        if was_of_cert_manager {
+            let patch = json!({"metadata": {"annotations": {OF_CERT_MANAGER: null}}});
+            self.connection.patch(&self.path(&request.secret), &patch).await?;
+        }
         Ok(true)
     }
 
     async fn authority(&self, name: &str) -> Result<Authority> {
-        if let Some(secret) = self.read(name).await? {
+        if let Some(mut secret) = self.read(name).await? {
+            let data = &secret["data"];
+            if is_of_cert_manager(&secret) && data["tls.key"].is_string() && data["ca.key"] != data["tls.key"] {
+                // Under these keys every release looks for an authority.
+                let patch = json!({"data": {"ca.crt": data["tls.crt"], "ca.key": data["tls.key"]}});
+                secret = self.connection.patch(&self.path(name), &patch).await?;
+            }
             let pair = CertifiedKey { certificate: text(&secret, "ca.crt")?, key: text(&secret, "ca.key")? };
             return Authority::load(&pair).with_context(|| format!("use Secret {name}"));
         }
@@ -176,6 +198,10 @@ impl Request {
         let days = self.days.map(|days| format!(" for {days} days")).unwrap_or_default();
         format!("{} {}{days}", self.common_name, self.hosts.join(","))
     }
+}
+
+fn is_of_cert_manager(secret: &Value) -> bool {
+    secret["metadata"]["annotations"][OF_CERT_MANAGER].is_string()
 }
 
 fn text(secret: &Value, key: &str) -> Result<String> {

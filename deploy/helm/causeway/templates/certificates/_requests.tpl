@@ -63,3 +63,8 @@ Its members have one more, so that no client can act as a member.
 {{- define "causeway.issuedBy" }}
 {{- dig "metadata" "labels" "causeway/issued-by" "" . }}
 {{- end }}
+
+{{/* Takes a Secret of the cluster. Whether cert-manager has written it. It stays when its Certificate goes, and nobody renews it. */}}
+{{- define "causeway.isOfCertManager" }}
+{{- if dig "metadata" "annotations" "cert-manager.io/certificate-name" "" . }}true{{ end }}
+{{- end }}

@@ -15,7 +15,7 @@
 {{- /* helm.yaml keeps the mesh's authority. */}}
 {{- range without (uniq $inherited) "cilium-ca" }}
 {{- $secret := lookup "v1" "Secret" $.Release.Namespace . }}
-{{- if and (include "causeway.isOfRelease" (list $ $secret)) (ne (include "causeway.issuedBy" $secret) "cronJob") (not (has . $ofHelm)) }}
+{{- if and (include "causeway.isOfRelease" (list $ $secret)) (ne (include "causeway.issuedBy" $secret) "cronJob") (not (include "causeway.isOfCertManager" $secret)) (not (has . $ofHelm)) }}
 ---
 apiVersion: v1
 kind: Secret

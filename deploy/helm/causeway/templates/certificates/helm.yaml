@@ -4,6 +4,18 @@
 {{- $days := 3650 }}
 {{- $authorities := dict }}
 {{- $ours := list }}
+{{- $ofCertManager := list }}
+{{- /* What a hook needs to replace a Secret, and to mark it so that the next upgrade adopts it. */}}
+{{- $adopted := dict "app.kubernetes.io/managed-by" "Helm" }}
+{{- $earlyHook := dict
+  "helm.sh/hook" "pre-install,pre-upgrade"
+  "helm.sh/hook-delete-policy" "before-hook-creation"
+  "helm.sh/resource-policy" "keep"
+  "meta.helm.sh/release-name" .Release.Name
+  "meta.helm.sh/release-namespace" .Release.Namespace
+}}
+{{- /* cert-manager writes a Secret again until the upgrade has removed its Certificate. */}}
+{{- $lateHook := merge (dict "helm.sh/hook" "pre-install,post-upgrade") $earlyHook }}
 {{- /* With certificates for Hubble in the values, and no mesh, the authority has nothing to sign. */}}
 {{- $isOnlyTrusted := not (or .Values.tls.ca.key .Values.hubble.tls.auto.enabled (include "causeway.isMeshed" .)) }}
 {{- if and .Values.tls.ca.cert (not $isOnlyTrusted) }}
@@ -14,7 +26,8 @@
 {{- if not (hasKey $authorities .authority) }}
   {{- $secret := lookup "v1" "Secret" $.Release.Namespace .authority }}
   {{- if $secret }}
-    {{- $_ := set $authorities .authority (buildCustomCert (get $secret.data "ca.crt") (get $secret.data "ca.key")) }}
+    {{- $stem := ternary "tls" "ca" (not (empty (include "causeway.isOfCertManager" $secret))) }}
+    {{- $_ := set $authorities .authority (buildCustomCert (get $secret.data (print $stem ".crt")) (get $secret.data (print $stem ".key"))) }}
   {{- else if has .authority (list "causeway-hubble-ca" "causeway-store-peer-ca") }}
     {{- /* Most renderings make these, and an RSA key takes as long as all the rest. */}}
     {{- $_ := set $authorities .authority (genCAWithKey .authority $days (genPrivateKey "ecdsa")) }}
@@ -22,7 +35,10 @@
     {{- $_ := set $authorities .authority (genCA .authority $days) }}
   {{- end }}
   {{- /* A Secret that somebody else has created is used, and stays theirs. */}}
-  {{- if or (not $secret) (include "causeway.isOfRelease" (list $ $secret)) }}
+  {{- if and (include "causeway.isOfCertManager" $secret) (ne .authority "cilium-ca") }}
+    {{- $ofCertManager = append $ofCertManager .authority }}
+    {{- $ours = append $ours .authority }}
+  {{- else if or (not $secret) (include "causeway.isOfRelease" (list $ $secret)) }}
     {{- $ours = append $ours .authority }}
   {{- end }}
 {{- end }}
@@ -32,16 +48,12 @@
 {{- $labels := dict "causeway/issued-by" "helm" }}
 {{- $annotations := dict "causeway/issued-for" $request "helm.sh/resource-policy" "keep" }}
 {{- $issuedFor := dig "metadata" "annotations" "causeway/issued-for" "" $old }}
-{{- /* Helm refuses a Secret of another release, or of an earlier Job. A hook may replace it, and marks it so that the next upgrade adopts it. */}}
-{{- $isTakenOver := and $issuedFor (not (include "causeway.isOfRelease" (list $ $old))) }}
+{{- /* Helm refuses a Secret of another release, of an earlier Job, or of cert-manager. */}}
+{{- $isOfCertManager := include "causeway.isOfCertManager" $old }}
+{{- $isTakenOver := or $isOfCertManager (and $issuedFor (not (include "causeway.isOfRelease" (list $ $old)))) }}
 {{- if $isTakenOver }}
-  {{- $_ := set $labels "app.kubernetes.io/managed-by" "Helm" }}
-  {{- $_ := merge $annotations (dict
-    "helm.sh/hook" "pre-install,pre-upgrade"
-    "helm.sh/hook-delete-policy" "before-hook-creation"
-    "meta.helm.sh/release-name" $.Release.Name
-    "meta.helm.sh/release-namespace" $.Release.Namespace
-  ) }}
+  {{- $_ := merge $labels $adopted }}
+  {{- $_ := merge $annotations (ternary $earlyHook $lateHook (empty $isOfCertManager)) }}
 {{- end }}
 ---
 apiVersion: v1
@@ -69,6 +81,9 @@ kind: Secret
 metadata: {{- include "causeway.metadata" (list $ .) | nindent 2 }}
   # Other clusters trust this authority, so no prune removes it either.
   annotations: {{ include "causeway.kept" $ }}
+{{- else if has . $ofCertManager }}
+metadata: {{- include "causeway.metadata" (list $ . (merge (dict "causeway/issued-by" "helm") $adopted)) | nindent 2 }}
+  annotations: {{ toJson $lateHook }}
 {{- else }}
 metadata: {{- include "causeway.metadata" (list $ . (dict "causeway/issued-by" "helm")) | nindent 2 }}
   annotations: {helm.sh/resource-policy: keep}
