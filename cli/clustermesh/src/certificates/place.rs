@@ -81,8 +81,7 @@ impl Place {
     pub(super) async fn write_authority(&self, made: &CertifiedKey) -> Result<()> {
         // An authority in the Helm values would come back with the next upgrade.
         if let Self::Cluster(cluster) = self
-            && let Some(config) = cluster.get(&format!("{}/causeway-config", cluster.path("configmaps"))).await?
-            && let Some(release) = Release::read(cluster, &release_name(&config)).await?
+            && let Some(release) = release_in(cluster).await?
             && release.values["tls"]["ca"]["cert"].as_str().is_some_and(|text| !text.is_empty())
         {
             let mut values = release.values.clone();
@@ -92,6 +91,19 @@ impl Place {
             return release.upgrade(cluster, &values).await;
         }
         self.write(AUTHORITY, "ca", made, None).await
+    }
+
+    /// Gives Helm a revision with the present Secrets, if it has them at all. Otherwise the rollback of the next upgrade
+    /// would bring back the former ones. Returns that revision.
+    pub(super) async fn record_in_helm(&self) -> Result<Option<u64>> {
+        let Self::Cluster(cluster) = self else { return Ok(None) };
+        let Some(release) = release_in(cluster).await? else { return Ok(None) };
+        if release.outdated_secrets(cluster).await?.is_empty() {
+            return Ok(None);
+        }
+        release.check().await?;
+        release.upgrade(cluster, &release.values).await?;
+        Ok(Some(release.revision + 1))
     }
 
     /// Writes a certificate with its key, and the authorities that its holder trusts.
@@ -138,6 +150,13 @@ impl fmt::Display for Place {
             Self::Cluster(cluster) => write!(f, "context {}", cluster.context),
         }
     }
+}
+
+async fn release_in(cluster: &Cluster) -> Result<Option<Release>> {
+    let Some(config) = cluster.get(&format!("{}/causeway-config", cluster.path("configmaps"))).await? else {
+        return Ok(None);
+    };
+    Release::read(cluster, &release_name(&config)).await
 }
 
 fn paths(folder: PathBuf, stem: &str) -> (PathBuf, PathBuf) {

@@ -58,6 +58,17 @@ pub(super) async fn run(places: &[Place], args: &Args) -> Result<()> {
     for place in places {
         is_changed |= renew_all(place, &new).await?;
     }
+    for place in places {
+        match place.record_in_helm().await {
+            Ok(Some(revision)) => print(&format!(
+                "{place}: do not roll back to Helm's revisions before {revision}, which have the former certificates\n"
+            ))?,
+            Ok(None) => {}
+            Err(error) => eprintln!(
+                "warning: {place}: run `helm upgrade`, or a rollback brings back the former certificates: {error:#}"
+            ),
+        }
+    }
     print(match (args.finish, is_changed) {
         (true, true) => "The old authority is no longer trusted.\n",
         (true, false) => "Nothing was changed: no rotation is under way.\n",

@@ -1,6 +1,7 @@
 //! Changes the values of Causeway's Helm release. Helm keeps the chart in the release's Secret, so the version that is
 //! installed stays, and nobody needs a copy of it.
 
+use std::cmp::Reverse;
 use std::io::Read;
 use std::path::Path;
 
@@ -9,16 +10,21 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
 
-use super::{Cluster, helm};
+use super::{Cluster, helm, secret_text};
 
 /// The size limit of a release after it is unpacked. Ours has less than a megabyte.
 const MAX_BYTES: u64 = 64 << 20;
 
-/// The latest revision of a release.
+/// A revision of a release.
 #[derive(Deserialize)]
 pub struct Release {
-    name: String,
+    pub name: String,
+    #[serde(rename = "version")]
+    pub revision: u64,
     chart: Chart,
+    /// The objects, without hooks, in YAML.
+    #[serde(default)]
+    manifest: String,
     /// The values that the user has given.
     #[serde(default, rename = "config")]
     pub values: Value,
@@ -43,14 +49,26 @@ struct File {
 // === impl Release ===
 
 impl Release {
-    /// Reads the release of this name.
+    /// Reads the latest revision of the release of this name.
     pub async fn read(cluster: &Cluster, name: &str) -> Result<Option<Self>> {
-        let all =
-            cluster.list(&format!("{}?labelSelector=owner%3Dhelm,name%3D{name}", cluster.path("secrets"))).await?;
-        let revision = |secret: &&Value| secret["metadata"]["labels"]["version"].as_str()?.parse::<u64>().ok();
-        let Some(secret) = all.iter().max_by_key(revision) else { return Ok(None) };
-        let release = Self::decode(secret["data"]["release"].as_str().unwrap_or_default());
-        release.map(Some).with_context(|| format!("context {}: understand Helm's release {name}", cluster.context))
+        Self::newest_first(cluster, name, "").await?.next().transpose()
+    }
+
+    /// The latest revision that has succeeded with this version of the chart.
+    pub async fn last_of(&self, cluster: &Cluster, version: &str) -> Result<Option<Self>> {
+        let mut revisions = Self::newest_first(cluster, &self.name, ",status!%3Dfailed").await?;
+        revisions.find(|revision| !revision.as_ref().is_ok_and(|it| it.version() != version)).transpose()
+    }
+
+    async fn newest_first(cluster: &Cluster, name: &str, labels: &str) -> Result<impl Iterator<Item = Result<Self>>> {
+        let path = format!("{}?labelSelector=owner%3Dhelm,name%3D{name}{labels}", cluster.path("secrets"));
+        let mut secrets = cluster.list(&path).await?;
+        let revision = |secret: &Value| secret["metadata"]["labels"]["version"].as_str()?.parse::<u64>().ok();
+        secrets.sort_by_key(|secret| Reverse(revision(secret)));
+        Ok(secrets.into_iter().map(move |secret| {
+            let release = Self::decode(secret["data"]["release"].as_str().unwrap_or_default());
+            release.with_context(|| format!("context {}: understand Helm's release {name}", cluster.context))
+        }))
     }
 
     /// Kubernetes encodes the Secret, and Helm the compressed JSON in it.
@@ -87,6 +105,21 @@ impl Release {
         helm.args(["upgrade", "--reset-values", "--values"]).arg(folder.path().join("values.json"));
         let done = helm::run(helm.args(["--", &self.name]).arg(chart)).await;
         done.map(drop).with_context(|| format!("context {}: helm upgrade", cluster.context))
+    }
+
+    /// The Secrets in which a rollback to this revision would put another authority in the place of the present one.
+    pub async fn outdated_secrets(&self, cluster: &Cluster) -> Result<Vec<String>> {
+        let mut names = Vec::new();
+        for document in self.manifest.split("\n---\n").filter(|document| document.contains("\nkind: Secret\n")) {
+            let kept: Value = runtime::yaml::from_str(document).context("understand a Secret of Helm's release")?;
+            let name = kept["metadata"]["name"].as_str().unwrap_or_default();
+            let present = cluster.secret(name).await?.unwrap_or_default();
+            let [kept, present] = [&kept, &present].map(|secret| secret_text(secret, "ca.crt"));
+            if kept.zip(present).is_some_and(|(kept, present)| kept != present) {
+                names.push(name.to_owned());
+            }
+        }
+        Ok(names)
     }
 
     /// The version of its chart.
