@@ -8,6 +8,7 @@ mod lookups;
 mod released;
 mod removal;
 mod store;
+mod way_back;
 
 use anyhow::{Context, Result};
 use serde_json::{Value, json};
@@ -48,6 +49,9 @@ fn a_release_goes_through_its_life() {
         .stage("a missing Secret", in_cluster(certificates::a_secret_that_goes_later_is_replaced))
         .stage("from the Job", in_cluster(certificates::helm_takes_them_from_the_job_of_0_3))
         .stage("from the issuer", in_cluster(certificates::the_way_back_takes_them_from_the_issuer))
+        .stage("from cert-manager", in_cluster(certificates::other_methods_go_on_with_the_authority_of_cert_manager))
+        .stage("rotation", in_cluster(way_back::a_retired_authority_does_not_come_back))
+        .stage("without Helm", in_cluster(way_back::without_helm_the_values_keep_the_authorities))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))

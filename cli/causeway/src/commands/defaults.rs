@@ -121,6 +121,11 @@ impl Installed {
     /// Those of chart and agents.
     pub(crate) fn changes(&self, older: Defaults, newer: Defaults) -> Result<Vec<Change>> {
         let values = self.release.as_ref().map_or(&Value::Null, |release| &release.values);
+        self.changes_with(values, older, newer)
+    }
+
+    /// The same if these values are given.
+    pub(crate) fn changes_with(&self, values: &Value, older: Defaults, newer: Defaults) -> Result<Vec<Change>> {
         Ok([changes::of_chart(older, newer, values)?, changes::of_agents(older, newer, &self.options)].concat())
     }
 }

@@ -21,7 +21,7 @@ use super::defaults::changes::{Change, Options};
 use super::host::Host;
 
 /// Turns off what the older release lacks, while this one can still clean up after it. Afterwards, install the older package on
-/// this host, or roll the Helm release back. Without --force it only says what would be lost, unless nothing would
+/// this host, or take the last step that it prints for the chart. Without --force it only says what would be lost, unless nothing would
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The release that is going to run: 0.2.0 or 0.3.0

@@ -1,46 +1,33 @@
 //! The way back for an installation by the chart: one more upgrade, with values that the older release can follow.
 
-use anyhow::{Context, Result};
+mod last_step;
+mod values;
+
+use anyhow::Result;
 use cli_support::kubernetes::{Cluster, Release};
-use cli_support::output::print;
+use cli_support::output::{print, visible};
 use model::Defaults;
 use serde_json::{Value, json};
 
+use self::last_step::LastStep;
 use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
 use crate::commands::defaults::Installed;
-
-/// Values that 0.2.0 does not follow, the one that turns each off, and what is lost then.
-const LACKING: [(&str, &str, &str); 14] = [
-    (
-        "encryption.enabled",
-        "false",
-        "Traffic is no longer encrypted, and is interrupted until all agents of the mesh have restarted",
-    ),
-    ("authentication.mutual.spire.enabled", "false", "Rules that require authentication allow nothing"),
-    (
-        "tunnelProtocol",
-        "vxlan",
-        "The tunnel becomes VXLAN, so traffic is interrupted until all agents of the mesh have restarted",
-    ),
-    ("tunnelNotrack", "false", "Netfilter tracks the tunnel's packets"),
-    ("bandwidthManager.enabled", "false", "The bandwidth of pods is not limited"),
-    ("bgpControlPlane.enabled", "false", "Routers lose the routes that BGP gave them"),
-    ("localRedirectPolicies.enabled", "false", "Local redirects end"),
-    ("ingressController.enabled", "false", "Ingresses are not served"),
-    ("gatewayAPI.enabled", "false", "Gateways are not served"),
-    ("envoyConfig.enabled", "false", "CiliumEnvoyConfigs have no effect"),
-    ("l7Proxy", "false", "Ports with rules for HTTP or TLS allow nothing"),
-    ("hubble.enabled", "false", "Hubble records no flows"),
-    ("hubble.relay.enabled", "false", "Hubble's relay ends"),
-    ("hubble.ui.enabled", "false", "Hubble's UI ends"),
-];
 
 const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
     remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels wait until then";
 
+/// A Secret of each group of certificates, and the value with its method.
+const METHODS: [(&str, &str); 3] = [
+    ("causeway-store-client-cert", "store.tls.method"),
+    ("clustermesh-apiserver-server-cert", "clustermesh.apiserver.tls.auto.method"),
+    ("hubble-server-certs", "hubble.tls.auto.method"),
+];
+
 pub(super) struct Plan {
     target: Defaults,
-    release: Release,
+    /// `None` if the objects were not applied by Helm.
+    helm: Option<(Release, LastStep)>,
+    /// With Helm all values; otherwise those that the user must add.
     values: Value,
     /// Whether the method cronJob has issued certificates, which Helm may be going to issue.
     had_job: bool,
@@ -50,40 +37,84 @@ pub(super) struct Plan {
 impl Plan {
     pub(super) async fn read(cluster: &Cluster, target: Defaults) -> Result<Self> {
         let installed = Installed::read(cluster).await?;
-        let mut losses = other_defaults(installed.defaults, target, |older, newer| installed.changes(older, newer))?;
         // It stays as long as a Secret belongs to it, whatever the method is now.
-        let had_job = cluster.get(&format!("{}/causeway-certificates", cluster.path("configmaps"))).await?.is_some();
-        let release = installed.release.with_context(|| {
-            format!("nothing is changed: Helm has no release here. Apply this chart with defaultsOf={target} first")
-        })?;
-        release.check().await?;
-        let mut values = release.values.clone();
+        let requests = cluster.get(&format!("{}/causeway-certificates", cluster.path("configmaps"))).await?;
+        let mut values = match &installed.release {
+            Some(release) => release.values.clone(),
+            None => present_methods(requests.as_ref()),
+        };
+        let mut losses =
+            other_defaults(installed.defaults, target, |older, newer| installed.changes_with(&values, older, newer))?;
         values["defaultsOf"] = json!(target.to_string());
         if target == Defaults::V0_2 {
-            // A store that has shrunk again does not show it, so only one that could never grow is safe.
-            let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
-            let could_grow = installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1);
-            losses.extend(could_grow.then(|| SEVERAL_MEMBERS.to_owned()));
-            losses.push(FLOWS_IN_0_2.to_owned());
-            losses.extend(turn_off(&mut values));
+            losses.extend(prepare_for_0_2(&installed, &mut values));
             warn_of_open_pods(&mut losses, &installed.options);
         }
-        Ok(Self { target, release, values, had_job, losses })
+        let mut helm = None;
+        if let Some(release) = installed.release {
+            release.check().await?;
+            let last_step = LastStep::read(cluster, &release, target, &values).await?;
+            losses.extend(last_step.warning());
+            helm = Some((release, last_step));
+        }
+        Ok(Self { target, helm, values, had_job: requests.is_some(), losses })
     }
 
     pub(super) async fn carry_out(self, cluster: &Cluster) -> Result<()> {
-        self.release.upgrade(cluster, &self.values).await?;
+        let Some((release, last_step)) = &self.helm else { return print(&self.steps_without_helm(cluster)) };
+        release.upgrade(cluster, &self.values).await?;
         if self.had_job {
             // The first has taken over the certificates of an earlier release's Job by hooks, of which a rollback knows nothing.
-            self.release.upgrade(cluster, &self.values).await?;
+            release.upgrade(cluster, &self.values).await?;
             keep_authorities(cluster).await?;
         }
-        let Cluster { context, namespace, .. } = cluster;
-        print(&format!(
-            "When `causeway status --context {context} -n {namespace} --wait` has ended, roll the release back to {}.\n",
-            self.target
-        ))
+        let text = last_step.text(cluster, release, self.target);
+        print(&text.lines().map(|line| visible(line) + "\n").collect::<String>())
     }
+
+    fn steps_without_helm(&self, cluster: &Cluster) -> String {
+        let Cluster { context, namespace, .. } = cluster;
+        let mut text =
+            "Helm has no release here, so nothing is changed. Apply this chart with ALL of these values:\n".to_owned();
+        for (path, value) in values::by_path(&self.values) {
+            text += &format!("  --set {path}={}\n", value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+        }
+        let target = self.target;
+        text + &format!(
+            "When `causeway status --context {context} -n {namespace} --wait` has ended, apply the chart of {target} with the same.\n"
+        )
+    }
+}
+
+/// Older defaults have the method `helm`, and a rendering that cannot look into the cluster would replace every authority.
+fn present_methods(requests: Option<&Value>) -> Value {
+    let requests = requests.and_then(|map| map["data"]["requests.json"].as_str()).unwrap_or_default();
+    let mut values = json!({});
+    for (secret, path) in METHODS {
+        if requests.contains(secret) {
+            values::set(&mut values, path, json!("cronJob"));
+        }
+    }
+    values
+}
+
+/// Returns what is lost.
+fn prepare_for_0_2(installed: &Installed, values: &mut Value) -> Vec<String> {
+    let mut losses = Vec::new();
+    let is_known = installed.release.is_some();
+    let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
+    // A store that has shrunk again does not show it, so only one that could never grow is safe.
+    if !is_known || installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
+        losses.push(SEVERAL_MEMBERS.to_owned());
+    }
+    losses.push(FLOWS_IN_0_2.to_owned());
+    if is_known {
+        losses.extend(values::turn_off(values));
+    } else {
+        values::set(values, "store.members", json!(1));
+        losses.extend(values::turn_all_off(values));
+    }
+    losses
 }
 
 /// The older chart removes the ConfigMap of an earlier release's Job, and Kubernetes would delete the authorities that belong to it.
@@ -94,36 +125,4 @@ async fn keep_authorities(cluster: &Cluster) -> Result<()> {
         cluster.request("PATCH", &path, Some(("application/merge-patch+json", &patch))).await?;
     }
     Ok(())
-}
-
-/// Returns what is lost.
-fn turn_off(values: &mut Value) -> Vec<String> {
-    let mut losses = Vec::new();
-    for (path, off, loss) in LACKING {
-        let off = off.parse().unwrap_or_else(|_| json!(off));
-        if let Some(value) = values.pointer_mut(&format!("/{}", path.replace('.', "/")))
-            && ![&off, &Value::Null, &json!("")].contains(&&*value)
-        {
-            *value = off;
-            losses.push(format!("{path}: {loss}"));
-        }
-    }
-    losses
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn only_what_is_on_is_turned_off_and_named() {
-        let mut values =
-            json!({"encryption": {"enabled": true, "type": "ipsec"}, "tunnelProtocol": "geneve", "l7Proxy": false});
-        assert_eq!(turn_off(&mut values).len(), 2);
-        assert_eq!(
-            values,
-            json!({"encryption": {"enabled": false, "type": "ipsec"}, "tunnelProtocol": "vxlan", "l7Proxy": false})
-        );
-        assert!(turn_off(&mut values).is_empty());
-    }
 }
