@@ -85,6 +85,7 @@ fn losses(rendered: &str) -> Vec<&str> {
 fn the_notes_name_what_is_lost_and_nothing_else() {
     with_helm(|| {
         assert!(render(&[]).unwrap().trim_end().ends_with("The status names them."));
+        assert!(render(&["--set", "image.tag=0.3.0"]).unwrap().contains("the image is tagged 0.3.0"));
         let values = "l7Proxy=true,kubeProxyReplacement=true,routingMode=tunnel,hubble.relay.enabled=true,operator.replica=1,\
                       operator.replicas=1,nodeSelector.disk=ssd,extraConfig.log-level=warn,encryption.enabled=false,\
                       hubble.dropEventEmitter.enabled=true,socketLB.hostNamespaceOnly=true,gatewayAPI.enabled=false,pprof.port=1,\
