@@ -7,11 +7,13 @@ use super::certificates::{authority_of, chart_of, remove_all};
 use super::{CORE, Cluster};
 use crate::chart::{MESH, Objects};
 
+const RELEASES: [(&str, &str); 2] = [("4dcf82e", "0.2.0"), ("1741278b", "0.3.0")];
+
 /// Regression: nothing was said to be lost, and the rollback made the retired authority valid again.
 pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Result<()> {
     let api = cluster.api;
     let admin = Administrator::new([("east", api)])?;
-    for (commit, release) in [("4dcf82e", "0.2.0"), ("1741278b", "0.3.0")] {
+    for (commit, release) in RELEASES {
         let prepare = format!("prepare-downgrade {release} --context east");
         let older = chart_of(commit)?;
         remove_all(cluster)?;
@@ -42,8 +44,26 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
     Ok(())
 }
 
+/// Regression: node ports opened without a word, and new nodes got ranges of another pool.
+pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Result<()> {
+    let api = cluster.api;
+    let pool =
+        || anyhow::Ok(api.get(&format!("{CORE}/configmaps/causeway-config"))?["data"]["cluster-pool-ipv4-cidr"].take());
+    remove_all(cluster)?;
+    cluster.install("defaultsOf=0.2.0")?;
+    let first = pool()?;
+    cluster
+        .install("cluster.name=east,cluster.id=7,nodePort.addresses={10.9.0.0/24},extraConfig.enable-hubble=true")?;
+    let said = Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.2.0 --context east --force")?;
+    ensure!(said.contains("NODE PORTS OPEN") && said.contains("is open: enable-hubble"), "{said}");
+    api.helm(&["upgrade", "causeway", &chart_of("4dcf82e")?, "--reset-then-reuse-values", "--set=defaultsOf=null"])?;
+    ensure!(pool()? == first, "the pool was {first}, and is {}", pool()?);
+    Ok(())
+}
+
 /// Regression: the advice was older defaults alone, with which a rendering has new authorities.
 pub(super) fn without_helm_the_values_keep_the_authorities(cluster: &Cluster) -> Result<()> {
+    const PLACE: &str = "store.nodeName=east-1,store.address=192.0.2.1";
     let api = cluster.api;
     let given = format!("{MESH},encryption.enabled=true,encryption.type=wireguard");
     remove_all(cluster)?;
@@ -51,12 +71,18 @@ pub(super) fn without_helm_the_values_keep_the_authorities(cluster: &Cluster) ->
     maps.retain(|object| object["kind"] == "ConfigMap");
     cluster.apply(&maps)?;
     let admin = Administrator::new([("east", api)])?;
-    for release in ["0.2.0", "0.3.0"] {
+    for (commit, release) in RELEASES {
         let said = admin.causeway(&format!("prepare-downgrade {release} --context east --force"))?;
         let values: Vec<&str> = said.lines().filter_map(|line| line.strip_prefix("  --set ")).collect();
         let objects = Objects::of(&format!("{given},{}", values.join(",")));
         ensure!(*objects.option("defaults-of") == release, "{said}");
         ensure!(objects.0.iter().all(|object| object["data"]["ca.crt"].is_null()), "it has an authority: {said}");
+        let older =
+            api.helm(&["template", &chart_of(commit)?, "--set", &format!("{given},{},{PLACE}", values.join(","))])?;
+        ensure!(
+            !older.contains("causeway-uninstall"),
+            "{release}: `kubectl apply` would start the hook that cleans nodes"
+        );
         let is_encrypted = *objects.option("enable-wireguard") == "true";
         ensure!(is_encrypted == (release == "0.3.0") && is_encrypted != said.contains("no longer encrypted"), "{said}");
     }

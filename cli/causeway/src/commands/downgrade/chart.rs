@@ -1,6 +1,8 @@
 //! The way back for an installation by the chart: one more upgrade, with values that the older release can follow.
 
+mod extra_options;
 mod last_step;
+mod unread;
 mod values;
 
 use anyhow::Result;
@@ -12,6 +14,7 @@ use serde_json::{Value, json};
 use self::last_step::LastStep;
 use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
 use crate::commands::defaults::Installed;
+use crate::commands::defaults::changes::Options;
 
 const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
     remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels wait until then";
@@ -43,18 +46,23 @@ impl Plan {
             Some(release) => release.values.clone(),
             None => present_methods(requests.as_ref()),
         };
-        let mut losses =
-            other_defaults(installed.defaults, target, |older, newer| installed.changes_with(&values, older, newer))?;
-        values["defaultsOf"] = json!(target.to_string());
+        let is_of_helm = installed.release.is_some();
+        let mut losses = if is_of_helm { unread::losses(&values, target)? } else { unread::possible_losses(target) };
+        losses.extend(extra_options::remove_refused(&mut values, target));
         if target == Defaults::V0_2 {
             losses.extend(prepare_for_0_2(&installed, &mut values));
+        }
+        let changes = |older, newer| installed.changes_with(&values, older, newer);
+        losses.extend(other_defaults(installed.defaults, target, changes)?);
+        if target == Defaults::V0_2 {
             warn_of_open_pods(&mut losses, &installed.options);
         }
+        values["defaultsOf"] = json!(target.to_string());
         let mut helm = None;
         if let Some(release) = installed.release {
             release.check().await?;
             let last_step = LastStep::read(cluster, &release, target, &values).await?;
-            losses.extend(last_step.warning());
+            losses.splice(..0, last_step.warning());
             helm = Some((release, last_step));
         }
         Ok(Self { target, helm, values, had_job: requests.is_some(), losses })
@@ -77,12 +85,28 @@ impl Plan {
         let mut text =
             "Helm has no release here, so nothing is changed. Apply this chart with ALL of these values:\n".to_owned();
         for (path, value) in values::by_path(&self.values) {
-            text += &format!("  --set {path}={}\n", value.as_str().map_or_else(|| value.to_string(), str::to_owned));
+            text += &format!("  --set {path}={}\n", visible(&as_argument(value)));
         }
         let target = self.target;
-        text + &format!(
+        text += &format!(
             "When `causeway status --context {context} -n {namespace} --wait` has ended, apply the chart of {target} with the same.\n"
-        )
+        );
+        if target == Defaults::V0_2 {
+            text += &format!(
+                "Unless you have an etcd, that one also needs store.nodeName and store.address: the NODE and the IP that\n\
+                 `kubectl --context {context} -n {namespace} get pods -l k8s-app=causeway-store -o wide` shows then.\n"
+            );
+        }
+        text
+    }
+}
+
+/// As Helm's `--set` takes it in a shell.
+fn as_argument(value: &Value) -> String {
+    match value {
+        Value::String(text) => text.clone(),
+        Value::Array(items) => format!("'{{{}}}'", items.iter().map(as_argument).collect::<Vec<_>>().join(",")),
+        _ => value.to_string(),
     }
 }
 
@@ -100,21 +124,36 @@ fn present_methods(requests: Option<&Value>) -> Value {
 
 /// Returns what is lost.
 fn prepare_for_0_2(installed: &Installed, values: &mut Value) -> Vec<String> {
-    let mut losses = Vec::new();
-    let is_known = installed.release.is_some();
+    let is_of_helm = installed.release.is_some();
+    let mut losses = if is_of_helm { values::turn_off(values) } else { values::turn_all_off(values) };
     let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
     // A store that has shrunk again does not show it, so only one that could never grow is safe.
-    if !is_known || installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
+    if !is_of_helm || installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
         losses.push(SEVERAL_MEMBERS.to_owned());
     }
     losses.push(FLOWS_IN_0_2.to_owned());
-    if is_known {
-        losses.extend(values::turn_off(values));
-    } else {
+    keep_pod_ranges(&installed.options, values);
+    if !is_of_helm {
         values::set(values, "store.members", json!(1));
-        losses.extend(values::turn_all_off(values));
+        // `kubectl apply` creates hooks at once, and that of 0.2.0 cleans a node as soon as its agent restarts.
+        values::set(values, "cni.uninstall", json!(false));
+        values::set(values, "store.uninstall", json!(false));
     }
     losses
+}
+
+/// Today's chart keeps those that a cluster has. That of 0.2.0 derives them from the cluster's id.
+fn keep_pod_ranges(options: &Options, values: &mut Value) {
+    let id = options.get("cluster-id");
+    for (option, path, derived) in [
+        ("cluster-pool-ipv4-cidr", "ipam.operator.clusterPoolIPv4PodCIDRList", format!("10.{id}.0.0/16")),
+        ("cluster-pool-ipv6-cidr", "ipam.operator.clusterPoolIPv6PodCIDRList", format!("fd00:{id}::/104")),
+    ] {
+        let ranges = options.get(option);
+        if !ranges.is_empty() && ranges != derived {
+            values::set(values, path, ranges.split(',').collect());
+        }
+    }
 }
 
 /// The older chart removes the ConfigMap of an earlier release's Job, and Kubernetes would delete the authorities that belong to it.

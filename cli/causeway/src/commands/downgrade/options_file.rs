@@ -41,7 +41,7 @@ impl OptionsFile {
     }
 }
 
-fn is_taken(target: Defaults, name: &str, value: &str) -> bool {
+pub(super) fn is_taken(target: Defaults, name: &str, value: &str) -> bool {
     match target {
         // It takes this one of Cilium's as long as it asks for nothing.
         Defaults::V0_2 if (name, value) == ("enable-l7-proxy", "false") => true,

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 /// Values that 0.2.0 does not follow, the one that turns each off, and what is lost then.
-const LACKING: [(&str, &str, &str); 14] = [
+const LACKING: [(&str, &str, &str); 16] = [
     (
         "encryption.enabled",
         "false",
@@ -21,6 +21,8 @@ const LACKING: [(&str, &str, &str); 14] = [
     ("bandwidthManager.enabled", "false", "The bandwidth of pods is not limited"),
     ("bgpControlPlane.enabled", "false", "Routers lose the routes that BGP gave them"),
     ("localRedirectPolicies.enabled", "false", "Local redirects end"),
+    ("localRedirectPolicy", "false", "Local redirects end"),
+    ("loadBalancer.l7.backend", "disabled", "Envoy balances no requests to Services"),
     ("ingressController.enabled", "false", "Ingresses are not served"),
     ("gatewayAPI.enabled", "false", "Gateways are not served"),
     ("envoyConfig.enabled", "false", "CiliumEnvoyConfigs have no effect"),
@@ -55,6 +57,14 @@ pub(super) fn turn_all_off(values: &mut Value) -> Vec<String> {
     losses
 }
 
+/// Whether a value belongs to a feature that [`turn_off`] ends.
+pub(super) fn is_turned_off_for_0_2(path: &str) -> bool {
+    LACKING.iter().any(|(switch, ..)| match switch.rsplit_once('.') {
+        Some((section, _)) => path.strip_prefix(section).is_some_and(|rest| rest.starts_with('.')),
+        None => path == *switch,
+    })
+}
+
 pub(super) fn set(values: &mut Value, path: &str, value: Value) {
     *path.split('.').fold(values, |section, key| &mut section[key]) = value;
 }
@@ -63,7 +73,7 @@ pub(super) fn set(values: &mut Value, path: &str, value: Value) {
 pub(super) fn by_path(values: &Value) -> BTreeMap<String, &Value> {
     let mut all = BTreeMap::new();
     for (key, value) in values.as_object().into_iter().flatten() {
-        if value.is_object() {
+        if value.as_object().is_some_and(|keys| !keys.is_empty()) {
             all.extend(by_path(value).into_iter().map(|(path, value)| (format!("{key}.{path}"), value)));
         } else {
             all.insert(key.clone(), value);
