@@ -53,6 +53,11 @@ pub(super) fn helm_takes_them_from_the_job_of_0_3(cluster: &Cluster) -> Result<(
     api.helm(&["install", "causeway", &chart_of("1741278b")?, values, "--no-hooks"])?;
     issue_as_0_3(cluster)?;
     let trusted = authority_of(cluster, AUTHORITIES[0])?;
+    // As k3s does after an upgrade whose pods have not started.
+    cluster.install("store.tls.method=cronJob,hubble.enabled=false")?;
+    api.helm(&["uninstall", "causeway"])?;
+    api.get(&format!("{CORE}/configmaps/{ISSUER}")).context("the uninstall has taken the authorities along")?;
+    cluster.install("store.tls.method=cronJob,hubble.enabled=false")?;
     cluster.install("store.tls.method=helm,hubble.enabled=false")?;
     ensure!(authority_of(cluster, CLIENT)? == trusted, "running pods would refuse those that start now");
     api.get(&format!("{CORE}/configmaps/{ISSUER}")).context("Kubernetes would delete the authority with its owner")?;
@@ -143,6 +148,10 @@ pub(super) fn a_secret_that_goes_later_is_replaced(cluster: &Cluster) -> Result<
 /// Also the certificates, which Helm keeps.
 pub(super) fn remove_all(cluster: &Cluster) -> Result<()> {
     cluster.api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    let owner = format!("{CORE}/configmaps/{ISSUER}");
+    if cluster.api.get(&owner).is_ok() {
+        cluster.api.delete(&owner)?;
+    }
     let list = cluster.api.get(&format!("{CORE}/secrets"))?;
     let secrets = list["items"].as_array().context("a list has items")?.iter();
     for secret in secrets.filter(|secret| secret["data"]["ca.crt"].is_string()) {

@@ -68,3 +68,19 @@ Its members have one more, so that no client can act as a member.
 {{- define "causeway.isOfCertManager" }}
 {{- if dig "metadata" "annotations" "cert-manager.io/certificate-name" "" . }}true{{ end }}
 {{- end }}
+
+{{/*
+The annotations of the ConfigMap causeway-certificates. Only the issuer's pod frees Secrets from this owner, and after a failed
+upgrade it may never have run.
+*/}}
+{{- define "causeway.requestsAnnotations" }}
+{{- $annotations := dict }}
+{{- range concat (include "causeway.certificates" (list . "helm") | fromJsonArray) (include "causeway.certificates" (list . "cronJob") | fromJsonArray) }}
+  {{- if not $annotations }}
+    {{- range list .authority .secret }}
+      {{- if include "causeway.isOfJob" (lookup "v1" "Secret" $.Release.Namespace .) }}{{ $_ := set $annotations "helm.sh/resource-policy" "keep" }}{{ end }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- toJson $annotations }}
+{{- end }}

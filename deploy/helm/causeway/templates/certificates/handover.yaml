@@ -35,5 +35,6 @@ data: {{ toJson $secret.data }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
+  annotations: {{ include "causeway.requestsAnnotations" . }}
 data: {requests.json: "[]"}
 {{- end }}

@@ -25,6 +25,7 @@ containers:
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-certificates") | nindent 2 }}
+  annotations: {{ include "causeway.requestsAnnotations" . }}
 data:
   requests.json: {{ quote $requests }}
 ---
