@@ -72,6 +72,17 @@ impl Objects {
     }
 }
 
+/// The arguments of the Helm command that `causeway prepare-downgrade` has printed, without the context and the namespace.
+pub(crate) fn last_step<'a>(said: &'a str, older_chart: &'a str) -> Result<Vec<&'a str>> {
+    let command = said.lines().find_map(|line| line.strip_prefix("  helm ")).unwrap_or_default();
+    match command.split(' ').collect::<Vec<_>>()[..] {
+        ["upgrade", name, _, "--kube-context", _, "-n", _, ref flags @ ..] => {
+            Ok([&["upgrade", name, older_chart], flags].concat())
+        }
+        _ => anyhow::bail!("it has printed no upgrade: {said}"),
+    }
+}
+
 /// The values that the notes name as losses.
 fn losses(rendered: &str) -> Vec<&str> {
     let lines = rendered.lines().skip_while(|line| !line.starts_with("WARNING")).skip(1);

@@ -14,7 +14,7 @@ fn there_and_back(release: Release, encrypts: bool) {
         .explained_by(Scene::print_logs)
         .stage("the first node", stages::the_first_node_goes_ahead)
         .stage("the others", stages::the_others_follow_and_no_setting_changes)
-        .stage("back", stages::both_roll_back)
+        .stage("back", stages::both_go_back)
         .stage("as Argo CD does", stages::a_rendering_upgrades_too)
         .stage("on", stages::the_value_moves_a_cluster_on)
         .stage("uninstall and install", stages::a_new_release_takes_over)

@@ -14,6 +14,8 @@ use std::process::ExitCode;
 use anyhow::Result;
 use k8s::{ApiServerOptions, Connection};
 
+pub(crate) use self::store::LABEL as STORE_LABEL;
+
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
     /// Issue the certificates that a ConfigMap lists, as Secrets in its namespace

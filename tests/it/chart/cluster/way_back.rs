@@ -1,11 +1,12 @@
 //! The last steps that `causeway prepare-downgrade` prints.
 
 use anyhow::{Context, Result, ensure};
+use serde_json::json;
 use testbed::kubernetes::{Administrator, CHART};
 
 use super::certificates::{authority_of, chart_of, remove_all};
-use super::{CORE, Cluster};
-use crate::chart::{MESH, Objects};
+use super::{APPS, CORE, Cluster, NODES};
+use crate::chart::{MESH, Objects, last_step};
 
 const RELEASES: [(&str, &str); 2] = [("4dcf82e", "0.2.0"), ("1741278b", "0.3.0")];
 
@@ -19,9 +20,6 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
         remove_all(cluster)?;
         api.helm(&["install", "causeway", &older, "--set", MESH])?;
         api.helm(&["upgrade", "causeway", CHART, "--reset-then-reuse-values"])?;
-        let said = admin.causeway(&format!("{prepare} --force"))?;
-        ensure!(said.contains("helm rollback causeway 1 "), "{said}");
-
         admin.causeway("certificates rotate --context east")?;
         let said = admin.causeway("certificates rotate --finish --force --context east")?;
         ensure!(said.contains("do not roll back"), "{said}");
@@ -32,7 +30,7 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
         admin.is_refused(&prepare, &["nothing is changed"])?;
         let said = admin.causeway(&format!("{prepare} --force"))?;
         ensure!(said.contains("DO NOT ROLL BACK") && said.contains("helm upgrade causeway"), "{said}");
-        api.helm(&["upgrade", "causeway", &older, "--reset-then-reuse-values", "--set=defaultsOf=null"])?;
+        api.helm(&last_step(&said, &older)?)?;
         ensure!(
             !api.helm(&["get", "values", "causeway"])?.contains("defaultsOf: 0"),
             "it would outlast other upgrades"
@@ -44,7 +42,7 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
     Ok(())
 }
 
-/// Regression: node ports opened without a word, and new nodes got ranges of another pool.
+/// Regression: node ports opened without a word, new nodes got ranges of another pool, and the store left its data.
 pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Result<()> {
     let api = cluster.api;
     let pool =
@@ -54,9 +52,18 @@ pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Re
     let first = pool()?;
     cluster
         .install("cluster.name=east,cluster.id=7,nodePort.addresses={10.9.0.0/24},extraConfig.enable-hubble=true")?;
+    let metadata = json!({"name": "with-the-data", "labels": {"causeway/store": "true"}});
+    cluster.node("with-the-data", "192.0.2.77")?;
+    let labelled = json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata});
+    api.apply(NODES, &labelled)?;
     let said = Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.2.0 --context east --force")?;
     ensure!(said.contains("NODE PORTS OPEN") && said.contains("is open: enable-hubble"), "{said}");
-    api.helm(&["upgrade", "causeway", &chart_of("4dcf82e")?, "--reset-then-reuse-values", "--set=defaultsOf=null"])?;
+    api.helm(&last_step(&said, &chart_of("4dcf82e")?)?)?;
+    let store = api.get(&format!("{APPS}/deployments/causeway-store"))?;
+    let node = store["spec"]["template"]["spec"]["nodeName"].as_str().unwrap_or_default();
+    let has_data = api.get(&format!("{NODES}/{node}"))?["metadata"]["labels"]["causeway/store"].is_string();
+    ensure!(has_data && said.contains(&format!("store.nodeName={node}")), "the store has moved to {node}: {said}");
+    api.delete(&format!("{NODES}/with-the-data"))?;
     ensure!(pool()? == first, "the pool was {first}, and is {}", pool()?);
     Ok(())
 }

@@ -60,7 +60,7 @@ fn has_its_settings(scene: &Scene, cluster: &Cluster) -> Result<()> {
     scene.causeway(cluster, "status --wait").map(drop)
 }
 
-pub(super) fn both_roll_back(scene: &Scene) -> Result<()> {
+pub(super) fn both_go_back(scene: &Scene) -> Result<()> {
     let is_0_2 = scene.release == V0_2;
     for cluster in scene.stage().clusters() {
         let name = &cluster.plan.name;
@@ -69,7 +69,12 @@ pub(super) fn both_roll_back(scene: &Scene) -> Result<()> {
         ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
         roll_out(cluster)?;
         scene.probes.expect_no_fault(&format!("the preparation of {name}"))?;
-        cluster.api.helm(&["rollback", "causeway", &scene.settings[name].revision])?;
+        if name == "east" {
+            cluster.api.helm(&crate::chart::last_step(&said, &scene.release.chart())?)?;
+        } else {
+            // Nothing has changed since that revision, so the manual allows this too.
+            cluster.api.helm(&["rollback", "causeway", &scene.settings[name].revision])?;
+        }
         roll_out(cluster)?;
         scene.probes.expect_only(&format!("the way back of {name}"), |fault| is_0_2 && fault.is_announced_for_0_2())?;
         scene.probes.expect_no_fault(&format!("the time after the way back of {name}"))?;
@@ -93,7 +98,7 @@ pub(super) fn a_rendering_upgrades_too(scene: &Scene) -> Result<()> {
 /// East has its certificates and its store from the chart, so it has most to change.
 pub(super) fn the_value_moves_a_cluster_on(scene: &Scene) -> Result<()> {
     let east = &scene.stage().east;
-    scene.causeway(east, "upgrade")?;
+    scene.causeway(east, "upgrade --set store.nodeName=")?;
     roll_out(east)?;
     scene.probes.expect_no_fault("the second upgrade of east")?;
     let listed = scene.causeway(east, "defaults")?;

@@ -11,7 +11,6 @@ use cli_support::output::{print, visible};
 use model::Defaults;
 use serde_json::{Value, json};
 
-use self::last_step::LastStep;
 use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
 use crate::commands::defaults::Installed;
 use crate::commands::defaults::changes::Options;
@@ -29,7 +28,7 @@ const METHODS: [(&str, &str); 3] = [
 pub(super) struct Plan {
     target: Defaults,
     /// `None` if the objects were not applied by Helm.
-    helm: Option<(Release, LastStep)>,
+    release: Option<Release>,
     /// With Helm all values; otherwise those that the user must add.
     values: Value,
     /// Whether the method cronJob has issued certificates, which Helm may be going to issue.
@@ -58,26 +57,23 @@ impl Plan {
             warn_of_open_pods(&mut losses, &installed.options);
         }
         values["defaultsOf"] = json!(target.to_string());
-        let mut helm = None;
-        if let Some(release) = installed.release {
+        if let Some(release) = &installed.release {
             release.check().await?;
-            let last_step = LastStep::read(cluster, &release, target, &values).await?;
-            losses.splice(..0, last_step.warning());
-            helm = Some((release, last_step));
+            losses.splice(..0, last_step::warning(cluster, release, target).await?);
         }
-        Ok(Self { target, helm, values, had_job: requests.is_some(), losses })
+        Ok(Self { target, release: installed.release, values, had_job: requests.is_some(), losses })
     }
 
     pub(super) async fn carry_out(self, cluster: &Cluster) -> Result<()> {
-        let Some((release, last_step)) = &self.helm else { return print(&self.steps_without_helm(cluster)) };
+        let Some(release) = &self.release else { return print(&self.steps_without_helm(cluster)) };
         release.upgrade(cluster, &self.values).await?;
         if self.had_job {
-            // The first has taken over the certificates of an earlier release's Job by hooks, of which a rollback knows nothing.
+            // The first has taken over the certificates of an earlier release's Job by hooks, and only the second makes them the release's.
             release.upgrade(cluster, &self.values).await?;
             keep_authorities(cluster).await?;
         }
-        let text = last_step.text(cluster, release, self.target);
-        print(&text.lines().map(|line| visible(line) + "\n").collect::<String>())
+        let lines = last_step::lines(cluster, release, self.target).await?;
+        print(&lines.iter().map(|line| visible(line) + "\n").collect::<String>())
     }
 
     fn steps_without_helm(&self, cluster: &Cluster) -> String {

@@ -1,68 +1,52 @@
-//! How Helm gets to the older chart. A rollback also brings back the values and the Secrets of its revision.
+//! How Helm gets to the older chart: by an upgrade. A rollback would bring back all that its revision has found in the cluster,
+//! such as authorities, the store's node and the API server's address.
 
 use anyhow::Result;
 use cli_support::kubernetes::{Cluster, Release};
 use model::Defaults;
 use serde_json::Value;
 
-use super::values;
+use crate::commands::chart::STORE_LABEL;
 
-pub(super) enum LastStep {
-    Rollback {
-        revision: u64,
-    },
-    /// An upgrade to the older chart, because Helm has no revision with it.
-    NoRevision,
-    /// The same, because its revision differs in these values and Secrets.
-    Outdated {
-        revision: u64,
-        values: Vec<String>,
-        secrets: Vec<String>,
-    },
+/// A warning for those who would roll back anyway, if that reopens the mesh.
+pub(super) async fn warning(cluster: &Cluster, release: &Release, target: Defaults) -> Result<Option<String>> {
+    // The chart of 0.2.0 has the version of the release before it.
+    let version = if target == Defaults::V0_2 { "0.1.0".to_owned() } else { target.to_string() };
+    let Some(older) = release.last_of(cluster, &version).await? else { return Ok(None) };
+    let secrets = older.outdated_secrets(cluster).await?.join(", ");
+    let revision = older.revision;
+    Ok((!secrets.is_empty()).then(|| {
+        format!(
+            "DO NOT ROLL BACK: revision {revision} has a former authority in {secrets}, which would be trusted again"
+        )
+    }))
 }
 
-impl LastStep {
-    pub(super) async fn read(cluster: &Cluster, release: &Release, target: Defaults, values: &Value) -> Result<Self> {
-        // The chart of 0.2.0 has the version of the release before it.
-        let version = if target == Defaults::V0_2 { "0.1.0".to_owned() } else { target.to_string() };
-        let Some(older) = release.last_of(cluster, &version).await? else { return Ok(Self::NoRevision) };
-        let revision = older.revision;
-        let values = values::differences(&older.values, values);
-        let secrets = older.outdated_secrets(cluster).await?;
-        if values.is_empty() && secrets.is_empty() {
-            return Ok(Self::Rollback { revision });
-        }
-        Ok(Self::Outdated { revision, values, secrets })
+/// The lines that tell the user.
+pub(super) async fn lines(cluster: &Cluster, release: &Release, target: Defaults) -> Result<Vec<String>> {
+    let Cluster { context, namespace, .. } = cluster;
+    let mut command =
+        format!("  helm upgrade {} CHART_OF_{target} --kube-context {context} -n {namespace}", release.name);
+    // Without `defaultsOf`, the next upgrade keeps the defaults of whichever release has run last.
+    command += " --reset-then-reuse-values --set defaultsOf=null";
+    if target == Defaults::V0_2
+        && let Some(node) = unnamed_store_node(cluster, &release.values).await?
+    {
+        command += &format!(" --set store.nodeName={node}");
     }
+    let mut lines =
+        vec![format!("When `causeway status --context {context} -n {namespace} --wait` has ended, run:"), command];
+    if !release.values["image"].is_null() {
+        lines.push(format!("Add the values for the image of {target}."));
+    }
+    Ok(lines)
+}
 
-    /// What must not be overlooked.
-    pub(super) fn warning(&self) -> Option<String> {
-        let Self::Outdated { revision, secrets, .. } = self else { return None };
-        let secrets = Some(secrets.join(", ")).filter(|names| !names.is_empty())?;
-        Some(format!(
-            "DO NOT ROLL BACK: revision {revision} has a former authority in {secrets}, which would be trusted again"
-        ))
+/// The node with the store's data, unless a value names it. The chart of 0.2.0 would choose anew.
+async fn unnamed_store_node(cluster: &Cluster, values: &Value) -> Result<Option<String>> {
+    if values["etcd"]["enabled"] == true || values["store"]["nodeName"].as_str().is_some_and(|name| !name.is_empty()) {
+        return Ok(None);
     }
-
-    pub(super) fn text(&self, cluster: &Cluster, release: &Release, target: Defaults) -> String {
-        let Cluster { context, namespace, .. } = cluster;
-        let name = &release.name;
-        let place = format!("--kube-context {context} -n {namespace}");
-        let mut text = format!("When `causeway status --context {context} -n {namespace} --wait` has ended, run:\n");
-        if let Self::Rollback { revision } = self {
-            return text + &format!("  helm rollback {name} {revision} {place}\n");
-        }
-        // Without the value, the next upgrade keeps the defaults of whichever release has run last.
-        text += &format!(
-            "  helm upgrade {name} CHART_OF_{target} {place} --reset-then-reuse-values --set defaultsOf=null\n"
-        );
-        if !release.values["image"].is_null() {
-            text += &format!("Add the values for the image of {target}.\n");
-        }
-        if let Self::Outdated { revision, values, secrets } = self {
-            let changes = [&values[..], secrets].concat().join(", ");
-            text += &format!("A rollback to revision {revision} would also undo the changes of {changes}.\n");
-        }
-        text
-    }
+    let nodes = cluster.list(&format!("/api/v1/nodes?labelSelector={STORE_LABEL}%3Dtrue")).await?;
+    Ok(nodes.first().and_then(|node| node["metadata"]["name"].as_str()).map(str::to_owned))
 }

@@ -1,6 +1,6 @@
 //! The Helm values with which an older release can go on.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
@@ -82,22 +82,6 @@ pub(super) fn by_path(values: &Value) -> BTreeMap<String, &Value> {
     all
 }
 
-/// The paths at which two sets of values differ, apart from those that belong to a release or that its preparation sets.
-pub(super) fn differences(one: &Value, other: &Value) -> Vec<String> {
-    let (one, other) = (by_path(one), by_path(other));
-    let is_of_release =
-        |path: &str| ["defaultsOf", "store.members"].contains(&path) || path.split('.').any(|key| key == "image");
-    let is_turned_off = |path: &str| {
-        LACKING.iter().any(|(lacking, off, _)| {
-            path == *lacking
-                && [&one, &other].iter().all(|values| values.get(path).is_none_or(|value| **value == value_of(off)))
-        })
-    };
-    let paths: BTreeSet<&String> = one.keys().chain(other.keys()).collect();
-    let differing = paths.into_iter().filter(|path| one.get(*path) != other.get(*path));
-    differing.filter(|path| !is_of_release(path) && !is_turned_off(path)).cloned().collect()
-}
-
 fn value_of(text: &str) -> Value {
     text.parse().unwrap_or_else(|_| json!(text))
 }
@@ -116,13 +100,5 @@ mod tests {
             json!({"encryption": {"enabled": false, "type": "ipsec"}, "tunnelProtocol": "vxlan", "l7Proxy": false})
         );
         assert!(turn_off(&mut values).is_empty());
-    }
-
-    #[test]
-    fn a_change_of_the_user_is_a_difference_and_the_preparation_is_none() {
-        let then = json!({"clustermesh": {"config": {"clusters": [{"name": "west"}]}}, "image": {"tag": "0.2.0"}});
-        let now =
-            json!({"clustermesh": {"config": {"clusters": []}}, "defaultsOf": "0.2.0", "l7Proxy": false, "MTU": 1400});
-        assert_eq!(differences(&then, &now), ["MTU", "clustermesh.config.clusters"]);
     }
 }
