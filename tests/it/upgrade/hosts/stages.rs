@@ -28,6 +28,9 @@ pub(super) fn the_first_host_goes_ahead(scene: &Scene) -> Result<()> {
     if scene.release == V0_2 {
         // An empty file stops the agent, so the package must not take it for a release.
         scene.hosts.host("a1")?.run("touch /var/lib/causeway/defaults-of")?;
+    } else {
+        // As after a way back to 0.2.0, and an upgrade from there.
+        scene.hosts.host("a1")?.run("echo 0.2.0 >/var/lib/causeway/defaults-of")?;
     }
     scene.upgrade("a1")?;
     scene.probes.expect_no_fault("the upgrade of a1")
