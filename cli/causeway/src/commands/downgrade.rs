@@ -50,6 +50,9 @@ const FLOWS_IN_0_2: &str = "When an agent of 0.2.0 starts, connections that its 
 const OPENED_IN_0_2: &str = "PODS BECOME OPEN: with policy-on-unsupported=open, 0.2.0 drops each policy that has a rule for HTTP, TLS, a \
     listener or authentication. Set it to closed first, and such rules allow nothing";
 
+const FEWER_DEVICES_IN_0_2: &str =
+    "0.2.0 serves only the devices with a default route or the node's address. Name the others in `devices` first";
+
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     match args.release {
         Some(release) if args.kubernetes.is_given() => {
@@ -97,6 +100,19 @@ fn warn_of_open_pods(losses: &mut Vec<String>, options: &Options) {
     }
 }
 
+/// A node that encrypts serves all devices even with the defaults of 0.2.0, so no change of the defaults tells of this.
+fn warn_of_open_devices(losses: &mut Vec<String>, present: Defaults, options: &Options) {
+    let encrypts = options.is_on("enable-wireguard") || options.is_on("enable-ipsec");
+    if !options.get("devices").is_empty() || (present == Defaults::V0_2 && !encrypts) {
+        return;
+    }
+    if options.is_on("enable-host-firewall") {
+        losses.insert(0, format!("THE HOST FIREWALL OPENS at further devices: {FEWER_DEVICES_IN_0_2}"));
+    } else if present == Defaults::V0_2 {
+        losses.push(FEWER_DEVICES_IN_0_2.to_owned());
+    }
+}
+
 /// What the change from the present defaults to those of `target` means. `changes` lists those between an older and a newer release.
 fn other_defaults(
     present: Defaults,
@@ -110,6 +126,21 @@ fn other_defaults(
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_firewall_is_said_to_open_wherever_it_covers_all_devices() {
+        let is_said = |present, on: &[&str]| {
+            let options =
+                on.iter().chain(&["enable-host-firewall"]).map(|name| ((*name).to_owned(), "true".to_owned()));
+            let mut losses = Vec::new();
+            warn_of_open_devices(&mut losses, present, &Options(options.collect()));
+            losses.first().is_some_and(|loss| loss.starts_with("THE HOST FIREWALL OPENS"))
+        };
+        assert!(is_said(Defaults::V0_2, &["enable-wireguard"]));
+        assert!(is_said(Defaults::V0_3, &[]));
+        assert!(!is_said(Defaults::V0_2, &[]));
+        assert!(!is_said(Defaults::V0_3, &["devices"]));
+    }
 
     #[test]
     fn rules_are_not_said_to_allow_nothing_where_their_policies_are_dropped() {

@@ -11,7 +11,7 @@ use cli_support::output::{print, visible};
 use model::Defaults;
 use serde_json::{Value, json};
 
-use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_pods};
+use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_devices, warn_of_open_pods};
 use crate::commands::defaults::Installed;
 use crate::commands::defaults::changes::Options;
 
@@ -55,6 +55,7 @@ impl Plan {
         losses.extend(other_defaults(installed.defaults, target, changes)?);
         if target == Defaults::V0_2 {
             warn_of_open_pods(&mut losses, &installed.options);
+            warn_of_open_devices(&mut losses, installed.defaults, &installed.options);
         }
         values["defaultsOf"] = json!(target.to_string());
         if let Some(release) = &installed.release {
@@ -122,6 +123,10 @@ fn present_methods(requests: Option<&Value>) -> Value {
 fn prepare_for_0_2(installed: &Installed, values: &mut Value) -> Vec<String> {
     let is_of_helm = installed.release.is_some();
     let mut losses = if is_of_helm { values::turn_off(values) } else { values::turn_all_off(values) };
+    // Envoy may run by a default, or for another feature.
+    if installed.options.is_on("enable-l7-proxy") && !losses.iter().any(|loss| loss.starts_with("l7Proxy:")) {
+        losses.push("Envoy ends, so ports with rules for HTTP or TLS allow nothing".to_owned());
+    }
     let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
     // A store that has shrunk again does not show it, so only one that could never grow is safe.
     if !is_of_helm || installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1) {

@@ -12,7 +12,7 @@ use serde_json::json;
 use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
 use super::store_files::StoreOptions;
-use super::{FLOWS_IN_0_2, applied, other_defaults, store, store_files, warn_of_open_pods};
+use super::{FLOWS_IN_0_2, applied, other_defaults, store, store_files, warn_of_open_devices, warn_of_open_pods};
 use crate::commands::defaults::changes::{self, Options};
 use crate::commands::host::Host;
 
@@ -85,6 +85,7 @@ impl Plan {
         }
         if target == Defaults::V0_2 {
             warn_of_open_pods(&mut plan.losses, &options);
+            warn_of_open_devices(&mut plan.losses, present, &options);
         }
         Ok(plan)
     }
