@@ -65,9 +65,11 @@ pub(crate) fn between_pods(cluster: &Cluster, ipv6: bool) -> Result<()> {
 pub(crate) fn through_services(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, near, far, nodes, outside, .. } = cluster;
     let _servers = [serve(near, "near")?, serve(far, "far")?];
-    let rules =
-        [spec("tier=web", "ingress", &[paths("/public.*")]), spec("app=client", "egress", &[paths("/(public|in).*")])];
-    let _policy = Policy::new(cluster, &rules)?;
+    let ingress = spec("tier=web", "ingress", &[paths("/(public|out).*")]);
+    let egress = spec("app=client", "egress", &[paths("/(public|in).*")]);
+    let _policy = Policy::new(cluster, &[ingress, egress])?;
+    // The client's rule may come into force after the server's, and it resets the connections that are open by then.
+    until(client, near.at(ipv6, PORT), "GET /out", 403).context("egress")?;
     for (pod, policy) in [(near, "Local"), (near, "Cluster"), (far, "Cluster")] {
         let service = cluster.service(ipv6, "", &json!({"type": "NodePort", "externalTrafficPolicy": policy}))?;
         cluster.set_backend(&service, pod.at(ipv6, PORT))?;
