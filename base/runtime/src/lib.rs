@@ -39,7 +39,7 @@ pub use duration::duration;
 pub use error_chain::chain;
 pub use http_server::{serve_http, serve_pages};
 pub use logging::{LogError, LogFormat, LogOptions, init as init_logging, replace_passwords, without_passwords};
-pub use option_values::{listen_address, pairs};
+pub use option_values::{listen_address, pairs, truth};
 pub use printable::{is_unprintable, printable};
 pub use private_directory::{Folder, FolderError};
 pub use process::Process;

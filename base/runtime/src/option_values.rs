@@ -7,7 +7,7 @@ use std::path::Path;
 use crate::config_file;
 
 /// Parses a boolean in Go's spellings (`true`, `t`, `1`) or those of YAML 1.1 (`yes`, `on`).
-pub(crate) fn truth(text: &str) -> Option<bool> {
+pub fn truth(text: &str) -> Option<bool> {
     match text.trim().to_lowercase().as_str() {
         "true" | "t" | "1" | "yes" | "on" => Some(true),
         "false" | "f" | "0" | "no" | "off" => Some(false),
