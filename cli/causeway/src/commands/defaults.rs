@@ -1,6 +1,7 @@
 //! `causeway defaults`.
 
 pub(crate) mod changes;
+pub(crate) mod container;
 
 use std::collections::BTreeMap;
 use std::process::ExitCode;
@@ -106,26 +107,37 @@ async fn of_cluster(cluster: &Cluster) -> Result<Report> {
     Ok(Report::new(installed.defaults, installed.changes(installed.defaults, newest)?, how))
 }
 
+fn about_older_chart(cluster: &Cluster, release: Option<&kubernetes::Release>) -> String {
+    let Some(failed) = release.filter(|release| release.has_failed()) else {
+        return "the chart is of an earlier release: `causeway upgrade` keeps its defaults".to_owned();
+    };
+    let kubernetes::Release { name, revision, .. } = failed;
+    let Cluster { context, namespace, .. } = cluster;
+    format!(
+        "revision {revision} of Helm's release has failed, so the cluster may have objects of two charts. \
+         `helm history {name} --kube-context {context} -n {namespace}` says why. Finish that upgrade first; \
+         after a conflict, Helm 4 needs --force-conflicts"
+    )
+}
+
 // === impl Installed ===
 
 impl Installed {
     pub(crate) async fn read(cluster: &Cluster) -> Result<Self> {
         let config = cluster.config().await?;
-        let options: Options = serde_json::from_value(config["data"].clone()).context("understand causeway-config")?;
-        let defaults =
-            options.defaults()?.context("the chart is of an earlier release: `causeway upgrade` keeps its defaults")?;
+        let mut options: Options =
+            serde_json::from_value(config["data"].clone()).context("understand causeway-config")?;
+        let agents =
+            cluster.get(&format!("/apis/apps/v1/namespaces/{}/daemonsets/causeway", cluster.namespace)).await?;
+        options.0.extend(agents.iter().flat_map(container::options));
         let release = kubernetes::Release::read(cluster, &kubernetes::release_name(&config)).await?;
+        let defaults = options.defaults()?.with_context(|| about_older_chart(cluster, release.as_ref()))?;
         Ok(Self { defaults, options, release })
     }
 
     /// Those of chart and agents.
-    pub(crate) fn changes(&self, older: Defaults, newer: Defaults) -> Result<Vec<Change>> {
+    fn changes(&self, older: Defaults, newer: Defaults) -> Result<Vec<Change>> {
         let values = self.release.as_ref().map_or(&Value::Null, |release| &release.values);
-        self.changes_with(values, older, newer)
-    }
-
-    /// The same if these values are given.
-    pub(crate) fn changes_with(&self, values: &Value, older: Defaults, newer: Defaults) -> Result<Vec<Change>> {
         Ok([changes::of_chart(older, newer, values)?, changes::of_agents(older, newer, &self.options)].concat())
     }
 }

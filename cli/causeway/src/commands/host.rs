@@ -11,6 +11,8 @@ use cli_support::output::visible;
 use model::NodeName;
 use tokio::time::Instant;
 
+use super::defaults::changes::Options;
+
 /// Interval between two requests to the agent.
 const LOOK: Duration = Duration::from_millis(250);
 
@@ -100,6 +102,10 @@ impl Host {
             eprintln!("    {command} &");
         }
         false
+    }
+
+    pub(crate) async fn options_of_agent(&self) -> Result<Options> {
+        self.socket.get(paths::OPTIONS).await
     }
 
     /// Whether the agent answers, and has nothing left to wait for.

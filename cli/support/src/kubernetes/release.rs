@@ -22,6 +22,8 @@ pub struct Release {
     #[serde(rename = "version")]
     pub revision: u64,
     chart: Chart,
+    #[serde(default)]
+    info: Value,
     /// The objects, without hooks, in YAML.
     #[serde(default)]
     manifest: String,
@@ -56,8 +58,13 @@ impl Release {
 
     /// The latest revision that has succeeded with this version of the chart.
     pub async fn last_of(&self, cluster: &Cluster, version: &str) -> Result<Option<Self>> {
-        let mut revisions = Self::newest_first(cluster, &self.name, ",status!%3Dfailed").await?;
-        revisions.find(|revision| !revision.as_ref().is_ok_and(|it| it.version() != version)).transpose()
+        for revision in Self::newest_first(cluster, &self.name, ",status!%3Dfailed").await? {
+            let revision = revision?;
+            if revision.version() == version {
+                return Ok(Some(revision));
+            }
+        }
+        Ok(None)
     }
 
     async fn newest_first(cluster: &Cluster, name: &str, labels: &str) -> Result<impl Iterator<Item = Result<Self>>> {
@@ -120,6 +127,11 @@ impl Release {
             }
         }
         Ok(names)
+    }
+
+    /// Whether Helm has given up on this revision. It may have applied some of its objects.
+    pub fn has_failed(&self) -> bool {
+        self.info["status"] == "failed"
     }
 
     /// The version of its chart.

@@ -2,28 +2,33 @@
 #   since    the release that has brought `default`; installations of earlier ones get `before`
 #   askedBy  values that need `default`, so it applies as soon as one of them is on
 #   change   what `default` does, for who moves on
+#   undone   what `before` does, for who goes back; none if `causeway prepare-downgrade` tells it by the options of agents
 
 clustermesh.apiserver.tls.auto.method:
   since: 0.4.0
   before: helm
   default: cronJob
   change: a pod issues and a CronJob renews the mesh's certificates, from the same authority
+  undone: Helm issues the mesh's certificates, and no CronJob renews them
 store.tls.method:
   since: 0.4.0
   before: helm
   default: cronJob
   change: a pod issues the store's certificates, so each rendering of the chart is the same. `helm upgrade` keeps the authorities
+  undone: Helm issues the store's certificates, so each rendering without a cluster has new ones
 
 cni.exclusive:
   since: 0.3.0
   before: false
   default: ~
   change: under `helm template`, agents set other network configurations aside, which breaks Multus and Istio's plugin
+  undone: agents leave other network configurations in place, so one that sorts before theirs gets the new pods
 cni.uninstall:
   since: 0.3.0
   before: true
   default: false
   change: "`helm uninstall` leaves the network of running pods intact"
+  undone: "`helm uninstall` takes the network from running pods"
 hostPort.enabled:
   since: 0.3.0
   before: false
@@ -58,6 +63,7 @@ underlayProtocol:
   before: ipv4
   default: auto
   change: nodes that have only IPv6 addresses use them for the tunnel
+  undone: nodes that have only IPv6 addresses have no tunnel
 
 # These rows are no values. _defaults.tpl and protection.yaml do what they say.
 other values:
@@ -66,3 +72,4 @@ other values:
 autoCreateCiliumPodIPPools:
   since: 0.3.0
   change: with ipam.mode=multi-pool, its pool `default` replaces the cluster's range of pod addresses
+  undone: with ipam.mode=multi-pool, its pool `default` has no effect

@@ -6,8 +6,8 @@ use testbed::wait_until;
 use super::features::Features;
 use super::paths::{NOT_LISTED, SECOND_CARD, THROUGH_SECOND_CARD};
 use super::scene::{Scene, Settings, is_healthy, join};
-use crate::hosts::WITHIN;
 use crate::hosts::steps::{refuses, says};
+use crate::hosts::{Host, WITHIN};
 use crate::traffic::peer::PORT;
 use crate::upgrade::probes::What;
 use crate::upgrade::release::V0_2;
@@ -85,9 +85,7 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
         scene.hosts.host("b1")?.run(MOVE_STORE)?;
         scene.is_ready("b1")?;
         scene.hosts.host("a1")?.run("echo 'backup-dir: /var/backups/causeway' >>/etc/causeway/store.yaml")?;
-        let before = Settings::read(scene.hosts.host("a4")?)?.lines;
-        refuses(scene.hosts.host("a4")?, &command, "Hubble records no flows")?;
-        ensure!(Settings::read(scene.hosts.host("a4")?)?.lines == before, "a refusal has changed files");
+        refusals_change_nothing(scene.hosts.host("a4")?, &command)?;
     }
     // The package keeps the applied policies of a host whose preparation was forgotten.
     let forgotten = (is_0_2 && scene.features == Features::Native).then_some("a2");
@@ -110,6 +108,17 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
     }
     let is_closed = |pod| scene.peers.get("client").gets_no_answer(scene.peers.get(pod).at(false, PORT));
     ["late", "later", "last"].into_iter().try_for_each(is_closed)
+}
+
+fn refusals_change_nothing(host: &Host, command: &str) -> Result<()> {
+    let before = Settings::read(host)?.lines;
+    refuses(host, command, "Hubble records no flows")?;
+    // As if the agent had the option from its unit, where the command cannot turn it off.
+    host.run("sed -i 's/^enable-hubble/#&/' /etc/causeway/*.yaml")?;
+    refuses(host, &format!("{command} --force"), "runs with enable-hubble")?;
+    host.run("sed -i 's/^#enable-hubble/enable-hubble/' /etc/causeway/*.yaml")?;
+    ensure!(Settings::read(host)?.lines == before, "a refusal has changed files");
+    Ok(())
 }
 
 /// 0.2.0 reports the file that loses, as the preparation has said.

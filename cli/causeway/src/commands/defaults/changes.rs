@@ -21,7 +21,7 @@ const AT_DEVICES: [&str; 6] = [
 ];
 
 /// The options of agents, by name.
-#[derive(Default, Deserialize)]
+#[derive(Default, Clone, Deserialize)]
 pub(crate) struct Options(pub(crate) BTreeMap<String, String>);
 
 #[derive(Debug, Clone, Serialize)]
@@ -35,6 +35,7 @@ pub(crate) struct Change {
 struct OfChart {
     since: String,
     change: String,
+    undone: Option<String>,
 }
 
 /// Those that a release after `older` has brought, up to `newer`.
@@ -44,33 +45,44 @@ pub(crate) fn of_agents(older: Defaults, newer: Defaults, options: &Options) -> 
     NewDefault::ALL.into_iter().filter(is_between).filter(|default| matters(*default, options)).map(change).collect()
 }
 
-/// The same for the chart. A value that is given stays as it is.
+/// The same for the chart.
 pub(crate) fn of_chart(older: Defaults, newer: Defaults, given: &Value) -> Result<Vec<Change>> {
-    let table: BTreeMap<String, OfChart> = serde_saphyr::from_str(OF_CHART).context("understand defaults-of.yaml")?;
-    let mut changes = Vec::new();
-    for (path, OfChart { since, change }) in table {
-        let release: Release = since.parse()?;
-        let is_given = !path.split('.').fold(given, |section, key| &section[key]).is_null();
-        if older.release() < release && release <= newer.release() && !is_given {
-            changes.push(Change { since, text: format!("{path}: {change}") });
-        }
-    }
-    Ok(changes)
+    let change = |(path, row): (String, OfChart)| Change { since: row.since, text: format!("{path}: {}", row.change) };
+    Ok(rows(older, newer, given)?.into_iter().map(change).collect())
 }
 
-fn matters(default: NewDefault, options: &Options) -> bool {
+/// What the chart does otherwise on the way from `newer` back to `older`, beside what the options of agents tell.
+pub(crate) fn undone_in_chart(older: Defaults, newer: Defaults, given: &Value) -> Result<Vec<String>> {
+    let text = |(path, row): (String, OfChart)| Some(format!("{path}: {}", row.undone?));
+    Ok(rows(older, newer, given)?.into_iter().filter_map(text).collect())
+}
+
+/// A value that is given stays as it is.
+fn rows(older: Defaults, newer: Defaults, given: &Value) -> Result<Vec<(String, OfChart)>> {
+    let table: BTreeMap<String, OfChart> = serde_saphyr::from_str(OF_CHART).context("understand defaults-of.yaml")?;
+    let mut rows = Vec::new();
+    for (path, row) in table {
+        let release: Release = row.since.parse()?;
+        let is_given = !path.split('.').fold(given, |section, key| &section[key]).is_null();
+        if older.release() < release && release <= newer.release() && !is_given {
+            rows.push((path, row));
+        }
+    }
+    Ok(rows)
+}
+
+pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
     let has_tunnel = options.get("routing-mode") != "native";
-    let encrypts = options.is_on("enable-wireguard") || options.is_on("enable-ipsec");
     match default {
         NewDefault::AllDevices => AT_DEVICES.iter().any(|option| options.is_on(option)),
-        NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !encrypts,
+        NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !options.encrypts(),
         NewDefault::BalancersBesideKubeProxy => !options.is_on("kube-proxy-replacement"),
         NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
         NewDefault::SourceRangesInside | NewDefault::LimitsForLargePolicies | NewDefault::FlowMapsByProtocol => true,
     }
 }
 
-fn text(default: NewDefault) -> &'static str {
+pub(crate) fn text(default: NewDefault) -> &'static str {
     match default {
         NewDefault::AllDevices => {
             "Node ports and host ports answer at every address of a node. Masquerading and the host firewall apply at every \
@@ -108,7 +120,12 @@ impl Options {
     }
 
     pub(crate) fn is_on(&self, name: &str) -> bool {
-        ["true", "t", "1", "strict"].contains(&self.get(name).to_lowercase().as_str())
+        let value = self.get(name);
+        runtime::truth(value).unwrap_or(value == "strict")
+    }
+
+    pub(crate) fn encrypts(&self) -> bool {
+        self.is_on("enable-wireguard") || self.is_on("enable-ipsec")
     }
 
     /// `None` for a release that has only its own.

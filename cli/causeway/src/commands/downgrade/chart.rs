@@ -11,9 +11,10 @@ use cli_support::output::{print, visible};
 use model::Defaults;
 use serde_json::{Value, json};
 
-use super::{FLOWS_IN_0_2, other_defaults, warn_of_open_devices, warn_of_open_pods};
+use super::agents;
+use super::losses::Loss;
 use crate::commands::defaults::Installed;
-use crate::commands::defaults::changes::Options;
+use crate::commands::defaults::changes::{self, Options};
 
 const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
     remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels wait until then";
@@ -33,7 +34,7 @@ pub(super) struct Plan {
     values: Value,
     /// Whether the method cronJob has issued certificates, which Helm may be going to issue.
     had_job: bool,
-    pub(super) losses: Vec<String>,
+    pub(super) losses: Vec<Loss>,
 }
 
 impl Plan {
@@ -41,27 +42,20 @@ impl Plan {
         let installed = Installed::read(cluster).await?;
         // It stays as long as a Secret belongs to it, whatever the method is now.
         let requests = cluster.get(&format!("{}/causeway-certificates", cluster.path("configmaps"))).await?;
+        let mut losses = agents::losses(&installed.options, installed.defaults, target);
         let mut values = match &installed.release {
-            Some(release) => release.values.clone(),
-            None => present_methods(requests.as_ref()),
+            Some(release) => {
+                release.check().await?;
+                losses.extend(last_step::warning(cluster, release, target).await?);
+                all_values(release, installed.defaults, target, &mut losses)?
+            }
+            None => values_to_add(requests.as_ref(), target, &mut losses),
         };
-        let is_of_helm = installed.release.is_some();
-        let mut losses = if is_of_helm { unread::losses(&values, target)? } else { unread::possible_losses(target) };
-        losses.extend(extra_options::remove_refused(&mut values, target));
         if target == Defaults::V0_2 {
-            losses.extend(prepare_for_0_2(&installed, &mut values));
+            keep_pod_ranges(&installed.options, &mut values);
         }
-        let changes = |older, newer| installed.changes_with(&values, older, newer);
-        losses.extend(other_defaults(installed.defaults, target, changes)?);
-        if target == Defaults::V0_2 {
-            warn_of_open_pods(&mut losses, &installed.options);
-            warn_of_open_devices(&mut losses, installed.defaults, &installed.options);
-        }
+        losses.extend(other_defaults(installed.defaults, target, &values)?);
         values["defaultsOf"] = json!(target.to_string());
-        if let Some(release) = &installed.release {
-            release.check().await?;
-            losses.splice(..0, last_step::warning(cluster, release, target).await?);
-        }
         Ok(Self { target, release: installed.release, values, had_job: requests.is_some(), losses })
     }
 
@@ -119,28 +113,48 @@ fn present_methods(requests: Option<&Value>) -> Value {
     values
 }
 
-/// Returns what is lost.
-fn prepare_for_0_2(installed: &Installed, values: &mut Value) -> Vec<String> {
-    let is_of_helm = installed.release.is_some();
-    let mut losses = if is_of_helm { values::turn_off(values) } else { values::turn_all_off(values) };
-    // Envoy may run by a default, or for another feature.
-    if installed.options.is_on("enable-l7-proxy") && !losses.iter().any(|loss| loss.starts_with("l7Proxy:")) {
-        losses.push("Envoy ends, so ports with rules for HTTP or TLS allow nothing".to_owned());
+/// Those of the release, without what `target` cannot follow.
+fn all_values(release: &Release, present: Defaults, target: Defaults, losses: &mut Vec<Loss>) -> Result<Value> {
+    let mut values = release.values.clone();
+    losses.extend(unread::losses(&values, target)?);
+    losses.extend(extra_options::remove_refused(&mut values, target));
+    if target != Defaults::V0_2 {
+        return Ok(values);
+    }
+    let turned_off = values::turn_off(&mut values).join(", ");
+    if !turned_off.is_empty() {
+        losses.push(Loss::other(format!(
+            "These values are turned off, and no upgrade turns them on again: {turned_off}"
+        )));
     }
     let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
     // A store that has shrunk again does not show it, so only one that could never grow is safe.
-    if !is_of_helm || installed.defaults != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
-        losses.push(SEVERAL_MEMBERS.to_owned());
+    if present != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
+        losses.push(Loss::other(SEVERAL_MEMBERS));
     }
-    losses.push(FLOWS_IN_0_2.to_owned());
-    keep_pod_ranges(&installed.options, values);
-    if !is_of_helm {
-        values::set(values, "store.members", json!(1));
+    Ok(values)
+}
+
+/// Without a release of Helm the user's values are not known, so these override whatever they may be.
+fn values_to_add(requests: Option<&Value>, target: Defaults, losses: &mut Vec<Loss>) -> Value {
+    let mut values = present_methods(requests);
+    losses.extend(unread::possible_losses(target));
+    if target == Defaults::V0_2 {
+        values::turn_all_off(&mut values);
+        values::set(&mut values, "store.members", json!(1));
+        losses.push(Loss::other(SEVERAL_MEMBERS));
         // `kubectl apply` creates hooks at once, and that of 0.2.0 cleans a node as soon as its agent restarts.
-        values::set(values, "cni.uninstall", json!(false));
-        values::set(values, "store.uninstall", json!(false));
+        values::set(&mut values, "cni.uninstall", json!(false));
+        values::set(&mut values, "store.uninstall", json!(false));
     }
-    losses
+    values
+}
+
+/// The chart of 0.3.0 has its own defaults, also for an installation that has kept those of 0.2.0.
+fn other_defaults(present: Defaults, target: Defaults, values: &Value) -> Result<Vec<Loss>> {
+    let newer = changes::of_chart(present, target, values)?.into_iter().map(|change| change.text);
+    let older = changes::undone_in_chart(target, present, values)?;
+    Ok(newer.chain(older).map(Loss::other).collect())
 }
 
 /// Today's chart keeps those that a cluster has. That of 0.2.0 derives them from the cluster's id.

@@ -9,11 +9,12 @@ use cli_support::output::print;
 use model::Defaults;
 use serde_json::json;
 
+use super::losses::Loss;
 use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
 use super::store_files::StoreOptions;
-use super::{FLOWS_IN_0_2, applied, other_defaults, store, store_files, warn_of_open_devices, warn_of_open_pods};
-use crate::commands::defaults::changes::{self, Options};
+use super::{agents, applied, store, store_files};
+use crate::commands::defaults::changes::Options;
 use crate::commands::host::Host;
 
 const NO_JOINS: &str = "No host can join, because the join server of 0.2.0 knows no etcd of yours";
@@ -21,23 +22,6 @@ const HOW_TO_UNDO: &str =
     "After the next upgrade, `causeway prepare-downgrade --undo` brings options and defaults back";
 
 const POLL: Duration = Duration::from_millis(250);
-
-/// What is lost with an option that is on. The others are only named.
-const LOSSES: [(&str, &str); 10] = [
-    ("enable-wireguard", "Traffic is no longer encrypted, and is interrupted until all hosts of the mesh are prepared"),
-    ("enable-ipsec", "Traffic is no longer encrypted, and is interrupted until all hosts of the mesh are prepared"),
-    ("mesh-auth-mutual-enabled", "Rules that require authentication allow nothing"),
-    ("enable-hubble", "Hubble records no flows, and its relay is disabled"),
-    (
-        "enable-service-dns",
-        "Pods that were started with this host as their name server resolve no names until they are started again",
-    ),
-    ("enable-host-port", "Published ports of containers are served only with kube-proxy-replacement"),
-    ("enable-bgp-control-plane", "Routers lose the routes that BGP gave them"),
-    ("enable-ingress-controller", "Ingresses are not served"),
-    ("enable-gateway-api", "Gateways are not served"),
-    ("enable-local-redirect-policy", "Local redirects end"),
-];
 
 pub(super) struct Plan {
     target: Defaults,
@@ -48,7 +32,7 @@ pub(super) struct Plan {
     /// Those of the store and of its clients.
     store_files: Option<[MarkedFile; 2]>,
     store: Option<store::Plan>,
-    pub(super) losses: Vec<String>,
+    pub(super) losses: Vec<Loss>,
 }
 
 impl Plan {
@@ -59,61 +43,39 @@ impl Plan {
             "this host is in no cluster; for Kubernetes, give --context"
         );
         let read = |path: std::path::PathBuf| OptionsFile::read(&path, target);
-        let files = options_file::paths(&layout).into_iter().map(read).collect::<Result<_>>()?;
+        let files: Vec<_> = options_file::paths(&layout).into_iter().map(read).collect::<Result<_>>()?;
         let present = bootstrap::remembered_defaults(&layout)?;
-        let options = Options(bootstrap::options_of(&layout, "agent")?);
-        let losses = other_defaults(present, target, |older, newer| Ok(changes::of_agents(older, newer, &options)))?;
-        let mut plan = Self {
-            target,
-            has_other_defaults: present != target,
-            files,
-            applied: None,
-            store_files: None,
-            store: None,
-            losses,
-        };
-        if target == Defaults::V0_2 {
-            plan.losses.push(FLOWS_IN_0_2.to_owned());
-            plan.end_envoy(host, &options).await?;
-            plan.applied = applied::Plan::of_host(&layout)?;
-            plan.losses.extend(plan.applied.as_ref().map(applied::Plan::loss));
-            plan.read_store(&layout).await?;
-        }
-        plan.losses.extend(plan.files.iter().flat_map(losses_of));
-        if plan.has_other_defaults {
+        let options = options_in_force(host, target).await?;
+        let mut losses = agents::losses(&options, present, target);
+        losses.extend(files.iter().filter_map(OptionsFile::loss));
+        let has_other_defaults = present != target;
+        let mut plan =
+            Self { target, has_other_defaults, files, applied: None, store_files: None, store: None, losses };
+        if has_other_defaults {
             plan.files[0].file.set_on_undo("defaults-of", &json!(present.to_string()));
         }
         if target == Defaults::V0_2 {
-            warn_of_open_pods(&mut plan.losses, &options);
-            warn_of_open_devices(&mut plan.losses, present, &options);
+            // Envoy outlives its agent, and 0.2.0 would never end it.
+            if options.is_on(agents::ENVOY) {
+                plan.files[0].file.set(agents::ENVOY, &json!(false))?;
+            }
+            plan.applied = applied::Plan::of_host(&layout)?;
+            plan.losses.extend(plan.applied.as_ref().map(|applied| Loss::other(applied.loss())));
+            plan.read_store(&layout).await?;
         }
         Ok(plan)
     }
 
     async fn read_store(&mut self, layout: &Layout) -> Result<()> {
         let options = StoreOptions::of(MarkedFile::read(&layout.store())?)?;
-        self.losses.extend(options.loss);
+        self.losses.extend(options.loss.map(Loss::other));
         if options.had_peers {
             let store = store::Plan::read(layout).await?;
-            self.losses.push(store.loss());
+            self.losses.push(Loss::other(store.loss()));
             self.store = Some(store);
         }
-        self.losses.extend(layout.has_own_etcd().then(|| NO_JOINS.to_owned()));
+        self.losses.extend(layout.has_own_etcd().then(|| Loss::other(NO_JOINS)));
         self.store_files = Some([options.file, store_files::client_options(layout)?]);
-        Ok(())
-    }
-
-    /// Envoy outlives its agent, and 0.2.0 would never end it.
-    async fn end_envoy(&mut self, host: &Host, options: &Options) -> Result<()> {
-        let socket = options.0.get("socket-path").map_or(paths::SOCKET, String::as_str);
-        let folder = envoy::Folder::beside(socket.as_ref());
-        if tokio::time::timeout(host.wait, envoy::admin::get(&folder, "/server_info"))
-            .await
-            .is_ok_and(|answer| answer.is_ok())
-        {
-            self.files[0].file.set("enable-l7-proxy", &json!(false))?;
-            self.losses.push("Envoy ends, so ports with rules for HTTP or TLS allow nothing".to_owned());
-        }
         Ok(())
     }
 
@@ -157,18 +119,32 @@ impl Plan {
     }
 }
 
-fn losses_of(file: &OptionsFile) -> Vec<String> {
-    let refused = Options(file.refused.clone());
-    let mut losses: Vec<String> =
-        LOSSES.iter().filter(|(option, _)| refused.is_on(option)).map(|(_, loss)| (*loss).to_owned()).collect();
-    if refused.get("tunnel-protocol") == "geneve" {
-        losses.push(
-            "The tunnel becomes VXLAN, so traffic is interrupted until all hosts of the mesh are prepared".to_owned(),
-        );
-    }
-    if !file.refused.is_empty() {
-        let names = file.refused.keys().map(String::as_str).collect::<Vec<_>>().join(", ");
-        losses.push(format!("{} loses {names}", file.file.path().display()));
-    }
-    losses
+/// Those of the files, and those that the running agent has from its command line or its environment.
+async fn options_in_force(host: &Host, target: Defaults) -> Result<Options> {
+    let layout = host.layout();
+    let of_files = Options(bootstrap::options_of(&layout, "agent")?);
+    let mut options = host.options_of_agent().await.unwrap_or_default();
+    // It shows the devices that it has found as if they were given.
+    options.0.remove("devices");
+    let elsewhere: Vec<_> =
+        agents::lacking_features(&options, target).filter(|name| !of_files.0.contains_key(*name)).collect();
+    ensure!(
+        elsewhere.is_empty(),
+        "nothing is changed: the agent runs with {}, which {target} lacks and no file in {} sets. Move that from its command line or \
+         environment to {}, and restart it",
+        elsewhere.join(", "),
+        layout.config.display(),
+        layout.process("agent").display()
+    );
+    options.0.extend(of_files.0);
+    let has_envoy = has_envoy(host, &options).await;
+    options.0.insert(agents::ENVOY.to_owned(), has_envoy.to_string());
+    Ok(options)
+}
+
+async fn has_envoy(host: &Host, options: &Options) -> bool {
+    let socket = options.0.get("socket-path").map_or(paths::SOCKET, String::as_str);
+    let folder = envoy::Folder::beside(socket.as_ref());
+    let answer = tokio::time::timeout(host.wait, envoy::admin::get(&folder, "/server_info")).await;
+    answer.is_ok_and(|answer| answer.is_ok())
 }

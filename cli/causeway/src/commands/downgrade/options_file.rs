@@ -7,6 +7,7 @@ use anyhow::{Result, ensure};
 use bootstrap::Layout;
 use model::Defaults;
 
+use super::losses::Loss;
 use super::marked_lines::MarkedFile;
 
 /// The processes that have a file of options beside `cluster.yaml`.
@@ -22,7 +23,7 @@ const NEW_VALUES: [(&str, &str); 2] = [("underlay-protocol", "auto"), ("tunnel-p
 /// A file with options as keys, without those that are refused.
 pub(super) struct OptionsFile {
     pub(super) file: MarkedFile,
-    pub(super) refused: BTreeMap<String, String>,
+    refused: BTreeMap<String, String>,
 }
 
 /// `cluster.yaml` comes first.
@@ -38,6 +39,11 @@ impl OptionsFile {
         let found = file.turn_off(|name| refused.contains_key(name))?;
         ensure!(found.len() == refused.len(), "nothing is changed: {} has changed meanwhile", path.display());
         Ok(Self { file, refused })
+    }
+
+    pub(super) fn loss(&self) -> Option<Loss> {
+        let names: Vec<&str> = self.refused.keys().map(String::as_str).collect();
+        (!names.is_empty()).then(|| Loss::other(format!("{} loses {}", self.file.path().display(), names.join(", "))))
     }
 }
 

@@ -1,8 +1,10 @@
-//! Options that reach the processes by `extraConfig` and `extraArgs`. An older release does not start with one that it lacks.
+//! Options that reach the processes by `extraConfig`, `extraArgs` and `extraEnv`. An older release does not start with one that it lacks.
 
 use model::Defaults;
 use serde_json::Value;
 
+use crate::commands::defaults::container::option_of_variable;
+use crate::commands::downgrade::losses::Loss;
 use crate::commands::downgrade::options_file::is_taken;
 
 const LISTS: [&str; 4] = [
@@ -12,8 +14,10 @@ const LISTS: [&str; 4] = [
     "/clustermesh/apiserver/kvstoremesh/extraArgs",
 ];
 
+const VARIABLES: [&str; 3] = ["/extraEnv", "/operator/extraEnv", "/clustermesh/apiserver/extraEnv"];
+
 /// Returns what is lost.
-pub(super) fn remove_refused(values: &mut Value, target: Defaults) -> Option<String> {
+pub(super) fn remove_refused(values: &mut Value, target: Defaults) -> Option<Loss> {
     let mut removed = Vec::new();
     let mut is_kept = |name: &str, value: &str| {
         let is_kept = is_taken(target, name, value);
@@ -35,8 +39,19 @@ pub(super) fn remove_refused(values: &mut Value, target: Defaults) -> Option<Str
             is_option_kept
         });
     }
+    for list in VARIABLES {
+        let Some(variables) = values.pointer_mut(list).and_then(Value::as_array_mut) else { continue };
+        variables.retain(|variable| {
+            let value = variable["value"].as_str().unwrap_or_default();
+            // Not every variable with the prefix is an option.
+            let option = variable["name"].as_str().and_then(option_of_variable);
+            option.filter(|name| is_taken(Defaults::V0_3, name, value)).is_none_or(|name| is_kept(&name, value))
+        });
+    }
     let names = Some(removed.join(", ")).filter(|names| !names.is_empty())?;
-    Some(format!("extraConfig and extraArgs lose these options, so what they restrict or protect is open: {names}"))
+    Some(Loss::of_security(format!(
+        "extraConfig, extraArgs and extraEnv lose these options, so what they restrict or protect is open: {names}"
+    )))
 }
 
 #[cfg(test)]
@@ -50,10 +65,15 @@ mod tests {
         let mut values = json!({
             "extraConfig": {"mtu": 1400, "enable-wireguard": true},
             "extraArgs": ["--nodeport-addresses", "10.9.0.0/24", "--mtu", "1400", "--enable-hubble=true"],
+            "extraEnv": [{"name": "CILIUM_ENABLE_IPSEC", "value": "true"}, {"name": "CILIUM_NOTE", "value": "x"}],
         });
         assert_eq!(remove_refused(&mut values, Defaults::V0_3), None);
-        let loss = remove_refused(&mut values, Defaults::V0_2).unwrap();
-        assert!(loss.ends_with("enable-wireguard, nodeport-addresses, enable-hubble"), "{loss}");
-        assert_eq!(values, json!({"extraConfig": {"mtu": 1400}, "extraArgs": ["--mtu", "1400"]}));
+        let loss = remove_refused(&mut values, Defaults::V0_2).unwrap().text;
+        assert!(loss.ends_with("enable-wireguard, nodeport-addresses, enable-hubble, enable-ipsec"), "{loss}");
+        let variables = json!([{"name": "CILIUM_NOTE", "value": "x"}]);
+        assert_eq!(
+            values,
+            json!({"extraConfig": {"mtu": 1400}, "extraArgs": ["--mtu", "1400"], "extraEnv": variables})
+        );
     }
 }

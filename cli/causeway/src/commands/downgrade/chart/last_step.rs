@@ -7,18 +7,19 @@ use model::Defaults;
 use serde_json::Value;
 
 use crate::commands::chart::STORE_LABEL;
+use crate::commands::downgrade::losses::Loss;
 
 /// A warning for those who would roll back anyway, if that reopens the mesh.
-pub(super) async fn warning(cluster: &Cluster, release: &Release, target: Defaults) -> Result<Option<String>> {
+pub(super) async fn warning(cluster: &Cluster, release: &Release, target: Defaults) -> Result<Option<Loss>> {
     // The chart of 0.2.0 has the version of the release before it.
     let version = if target == Defaults::V0_2 { "0.1.0".to_owned() } else { target.to_string() };
     let Some(older) = release.last_of(cluster, &version).await? else { return Ok(None) };
     let secrets = older.outdated_secrets(cluster).await?.join(", ");
     let revision = older.revision;
     Ok((!secrets.is_empty()).then(|| {
-        format!(
-            "DO NOT ROLL BACK: revision {revision} has a former authority in {secrets}, which would be trusted again"
-        )
+        Loss::of_security(format!(
+            "Do not roll back: revision {revision} has a former authority in {secrets}, which would be trusted again"
+        ))
     }))
 }
 

@@ -5,6 +5,7 @@ use model::Defaults;
 use serde_json::Value;
 
 use super::values::{by_path, is_turned_off_for_0_2};
+use crate::commands::downgrade::losses::{Kind, Loss};
 
 /// The values that a chart reads, one path in each line.
 const OF_0_2: &str = include_str!("values-0.2.0.txt");
@@ -15,51 +16,50 @@ const TODAYS_DEFAULTS: &str = include_str!("../../../../../../deploy/helm/causew
 const PREPARED: [&str; 2] = ["defaultsOf", "store.members"];
 
 /// What follows for 0.2.0. The other values are only named.
-const CONSEQUENCES: [(&str, &str); 7] = [
-    ("nodePort.addresses", "NODE PORTS OPEN at the other addresses of a node"),
+const CONSEQUENCES: [(&str, Kind, &str); 6] = [
     (
         "clustermesh.apiserver.service.loadBalancerSourceRanges",
-        "THE MESH'S LOAD BALANCER OPENS to all sources; its clients still need a certificate",
+        Kind::Security,
+        "The mesh's load balancer opens to all sources; its clients still need a certificate",
     ),
-    ("k8sServiceHostRef.name", NO_WAY_TO_KUBERNETES),
-    ("k8s.apiServerURLs", NO_WAY_TO_KUBERNETES),
-    ("namespaceOverride", "All objects move to the namespace of the release, with new authorities"),
-    ("ipv4.enabled", "Pods get IPv4 addresses"),
-    ("image.digest", "The image is chosen by its tag"),
+    ("k8sServiceHostRef.name", Kind::Other, NO_WAY_TO_KUBERNETES),
+    ("k8s.apiServerURLs", Kind::Other, NO_WAY_TO_KUBERNETES),
+    ("namespaceOverride", Kind::Other, "All objects move to the namespace of the release, with new authorities"),
+    ("ipv4.enabled", Kind::Other, "Pods get IPv4 addresses"),
+    ("image.digest", Kind::Security, "The image is chosen by its tag"),
 ];
 
 const NO_WAY_TO_KUBERNETES: &str = "Without kube-proxy, agents find no API server. Set k8sServiceHost first";
 
 /// What is lost with the values that a user has given.
-pub(super) fn losses(given: &Value, target: Defaults) -> Result<Vec<String>> {
+pub(super) fn losses(given: &Value, target: Defaults) -> Result<Vec<Loss>> {
     let mut losses = Vec::new();
     let mut others = Vec::new();
     for path in paths(given, target)? {
-        match CONSEQUENCES.iter().find(|(known, _)| *known == path) {
-            Some((_, consequence)) => losses.push(format!("{path}: {consequence}")),
+        match CONSEQUENCES.iter().find(|(known, ..)| *known == path) {
+            Some((_, kind, consequence)) => losses.push(Loss { kind: *kind, text: format!("{path}: {consequence}") }),
             None => others.push(path),
         }
     }
     if !others.is_empty() {
-        losses.push(format!(
-            "These values have no effect in {target}, so what they restrict is open: {}",
-            others.join(", ")
-        ));
+        let others = others.join(", ");
+        losses.push(Loss::of_security(format!("These values have no effect, so what they restrict is open: {others}")));
     }
     Ok(losses)
 }
 
 /// The same if those are not known.
-pub(super) fn possible_losses(target: Defaults) -> Vec<String> {
-    let unread = CONSEQUENCES.iter().filter(|(path, _)| !is_read_by(target, path));
-    let mut losses: Vec<_> =
-        unread.map(|(path, consequence)| format!("if you have set {path}: {consequence}")).collect();
-    losses.push(format!(
-        "{target} does not start with an option that it lacks: remove those from extraConfig and extraArgs"
-    ));
-    losses.push(format!(
+pub(super) fn possible_losses(target: Defaults) -> Vec<Loss> {
+    let mut losses = Vec::new();
+    for (path, kind, consequence) in CONSEQUENCES.into_iter().filter(|(path, ..)| !is_read_by(target, path)) {
+        losses.push(Loss { kind, text: format!("if you have set {path}: {consequence}") });
+    }
+    losses.push(Loss::other(format!(
+        "{target} does not start with an option that it lacks: remove those from extraConfig, extraArgs and extraEnv"
+    )));
+    losses.push(Loss::of_security(format!(
         "Values that are newer than {target} have no effect, so what they restrict is open. `helm install --dry-run` names them for its chart"
-    ));
+    )));
     losses
 }
 
@@ -116,7 +116,7 @@ mod tests {
             ["commonLabels.team", "jobResources.limits.cpu", "nodePort.addresses"]
         );
         assert_eq!(paths(&given, Defaults::V0_3).unwrap(), ["jobResources.limits.cpu"]);
-        assert!(losses(&given, Defaults::V0_2).unwrap()[0].starts_with("nodePort.addresses: NODE PORTS OPEN"));
+        assert!(losses(&given, Defaults::V0_2).unwrap()[0].text.ends_with("limits.cpu, nodePort.addresses"));
     }
 
     #[test]
