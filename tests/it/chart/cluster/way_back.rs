@@ -29,7 +29,7 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
 
         admin.is_refused(&prepare, &["nothing is changed"])?;
         let said = admin.causeway(&format!("{prepare} --force"))?;
-        ensure!(said.contains("DO NOT ROLL BACK") && said.contains("helm upgrade causeway"), "{said}");
+        ensure!(said.contains("Do not roll back") && said.contains("helm upgrade causeway"), "{said}");
         api.helm(&last_step(&said, &older)?)?;
         ensure!(
             !api.helm(&["get", "values", "causeway"])?.contains("defaultsOf: 0"),
@@ -57,7 +57,7 @@ pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Re
     let labelled = json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata});
     api.apply(NODES, &labelled)?;
     let said = Administrator::new([("east", api)])?.causeway("prepare-downgrade 0.2.0 --context east --force")?;
-    ensure!(said.contains("NODE PORTS OPEN") && said.contains("is open: enable-hubble"), "{said}");
+    ensure!(said.contains("Node ports open") && said.contains("is open: enable-hubble"), "{said}");
     api.helm(&last_step(&said, &chart_of("4dcf82e")?)?)?;
     let store = api.get(&format!("{APPS}/deployments/causeway-store"))?;
     let node = store["spec"]["template"]["spec"]["nodeName"].as_str().unwrap_or_default();
@@ -66,6 +66,22 @@ pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Re
     api.delete(&format!("{NODES}/with-the-data"))?;
     ensure!(pool()? == first, "the pool was {first}, and is {}", pool()?);
     Ok(())
+}
+
+/// Regression: the advice was that the chart is of an earlier release, while agents of the newer one ran.
+pub(super) fn a_failed_upgrade_is_named(cluster: &Cluster) -> Result<()> {
+    let api = cluster.api;
+    let admin = Administrator::new([("east", api)])?;
+    remove_all(cluster)?;
+    api.helm(&["install", "causeway", &chart_of("1741278b")?, "--skip-crds"])?;
+    let metadata = json!({"name": "causeway-config", "namespace": "kube-system"});
+    let edited = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"debug": "true"}});
+    api.apply(&format!("{CORE}/configmaps"), &edited)?;
+    let upgrade = ["upgrade", "causeway", CHART, "--reset-then-reuse-values", "--force-conflicts"];
+    ensure!(api.helm(&upgrade[..4]).is_err(), "the edit is no conflict");
+    admin.is_refused("prepare-downgrade 0.3.0 --context east", &["revision 2", "--force-conflicts"])?;
+    api.helm(&upgrade)?;
+    admin.causeway("prepare-downgrade 0.3.0 --context east").map(drop)
 }
 
 /// Regression: the advice was older defaults alone, with which a rendering has new authorities.
