@@ -44,7 +44,7 @@ pub async fn run(inputs: Inputs, status: watch::Sender<Status>) {
     let mut reconciler = Reconciler::new(datapath.kernel().with_journal(journal), &tables, realized);
     let mut routes = Routes::new(datapath.config(), datapath.devices().host);
     let mut node_changes = nodes.changes();
-    let mut attached = datapath.replaced_maps().is_empty();
+    let mut attached = datapath.is_attached();
     let mut failures = 0;
     let mut compare_at = runtime::now() + COMPARE;
     let mut routes_due = true;

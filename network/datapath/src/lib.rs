@@ -27,6 +27,7 @@ pub mod events;
 mod features;
 pub mod flow_cache;
 mod flows;
+mod hooks;
 mod journal;
 pub mod kernel;
 mod load;

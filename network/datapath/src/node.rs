@@ -2,35 +2,31 @@
 
 use crate::{
     Config, Error, Uplinks,
-    attach::{Attacher, Attachment, Place, uplink},
+    attach::{Attachment, uplink},
     devices::{self, Devices},
     encryption,
+    hooks::Hooks,
     kernel::Pinned,
-    load::{Cost, Programs, load, prepare, remove_unusable_pins, set_cell},
-    old_conntrack::{self, OldConntrack},
-    pins,
+    load::{Cost, load, prepare, remove_unusable_pins, set_cell},
+    old_conntrack,
     resized_maps::ResizedMaps,
     socket_lb::{self, SocketLb},
-    sys::{self, Hook},
+    sys,
+    uplinks::Handover,
 };
 use ebpf_abi::ConfigCell;
 use parking_lot::Mutex;
 use std::{
-    os::fd::{AsFd, BorrowedFd, OwnedFd},
+    os::fd::{AsFd, BorrowedFd},
     sync::Arc,
 };
 
 /// The loaded datapath of one node. Dropping it detaches nothing.
 pub struct Datapath {
-    config: Config,
-    devices: Devices,
-    programs: Programs,
-    attachment: Attachment,
+    hooks: Arc<Hooks>,
     replaced_maps: Vec<&'static str>,
-    /// Conntrack maps of another version, until our programs have taken over.
-    old_conntrack_maps: Mutex<Vec<Arc<OldConntrack>>>,
-    /// The same until [`Uplinks`] has replaced its programs, too.
-    old_maps_for_uplinks: Mutex<Vec<Arc<OldConntrack>>>,
+    /// What [`Uplinks`] takes over from.
+    handover: Mutex<Handover>,
     costs: Vec<Cost>,
 }
 
@@ -54,7 +50,7 @@ pub enum Program {
 impl Datapath {
     /// Makes the devices, loads the programs onto the pinned maps, attaches the node's own programs
     /// and replaces those of pods that an earlier process left. Runs in the calling thread's network
-    /// namespace.
+    /// namespace. In two cases it attaches nothing yet: see [`Self::attach_programs`] and [`Self::uplinks`].
     ///
     /// # Errors
     /// Whatever is refused; programs that were attached before stay.
@@ -86,28 +82,21 @@ impl Datapath {
         }
         // An earlier process may have died with a listener.
         set_cell(&root, ConfigCell::Monitor, 0)?;
-        for old in &old_conntrack_maps {
-            let flows = old.copy(&root)?;
-            tracing::info!(flows, from = old.name(), "tracked flows copied from the conntrack map of another version");
-        }
-        let old: Vec<_> = old_conntrack_maps.into_iter().map(Arc::new).collect();
-        let old_maps_for_uplinks = Mutex::new(if programs.uplink.is_some() { old.clone() } else { Vec::new() });
-        let old_conntrack_maps = Mutex::new(old);
-        let datapath = Self {
-            config,
-            devices,
-            programs,
-            attachment,
-            replaced_maps,
-            old_conntrack_maps,
-            old_maps_for_uplinks,
-            costs,
-        };
+        let old_maps: Vec<_> = old_conntrack_maps.into_iter().map(Arc::new).collect();
+        let has_uplinks = programs.uplink.is_some();
+        let hooks = Arc::new(Hooks::new(config, devices, programs, attachment, old_maps.clone()));
         // Programs that would start on emptied maps wait until these are filled again.
-        if datapath.replaced_maps.is_empty() {
-            datapath.attach_programs()?;
+        let waits_for_tables = !replaced_maps.is_empty();
+        let waits_for_uplinks = !waits_for_tables && has_uplinks && !old_maps.is_empty();
+        if waits_for_tables || waits_for_uplinks {
+            // An old map may have lost its pin, so the next process would not find it if this one ends before then.
+            old_conntrack::copy_all(&root, &old_maps)?;
+        } else {
+            hooks.attach_with(|| Ok(()))?;
         }
-        Ok(datapath)
+        let handover = Handover { old_maps, hooks: waits_for_uplinks.then(|| Arc::clone(&hooks)) };
+        let handover = Mutex::new(if has_uplinks { handover } else { Handover::default() });
+        Ok(Self { hooks, replaced_maps, handover, costs })
     }
 
     /// Attaches the loaded programs in place of those of an earlier process. [`Self::start`] does so unless maps had to be
@@ -116,49 +105,57 @@ impl Datapath {
     /// # Errors
     /// [`Error::Attach`], [`Error::CopyFlows`].
     pub fn attach_programs(&self) -> Result<(), Error> {
-        let root = &self.config.bpf_root;
-        old_conntrack::take_over(root, &mut self.old_conntrack_maps.lock(), || {
-            self.attach_node()?;
-            self.replace_pods()
-        })?;
-        old_conntrack::replace_old_pins(root)
+        self.hooks.attach_with(|| Ok(()))
+    }
+
+    /// Whether the loaded programs have replaced those of an earlier process.
+    #[must_use]
+    pub fn is_attached(&self) -> bool {
+        self.hooks.is_attached()
     }
 
     /// The kernel for [`crate::Reconciler`].
     #[must_use]
     pub fn kernel(&self) -> Pinned {
-        let programs = self.programs.pod.clone();
-        Pinned::with_programs(&self.config.bpf_root, programs, self.attacher(), self.config.policy_max)
+        let programs = self.hooks.programs.pod.clone();
+        Pinned::with_programs(
+            &self.hooks.config.bpf_root,
+            programs,
+            self.hooks.attacher(),
+            self.hooks.config.policy_max,
+        )
     }
 
-    /// The programs for the node's own devices, if the configuration needs them. The caller attaches them.
+    /// The programs for the node's own devices, if the configuration needs them. The caller attaches them. If flows are
+    /// copied to other maps, that attaches all other programs too.
     #[must_use]
     pub fn uplinks(&self) -> Option<Uplinks> {
-        let (programs, old_maps) =
-            (self.programs.uplink.clone()?, std::mem::take(&mut *self.old_maps_for_uplinks.lock()));
-        Some(Uplinks::new(&self.config, self.devices, self.attachment, programs, self.programs.xdp.clone(), old_maps))
+        let Hooks { config, devices, programs, attachment, .. } = &*self.hooks;
+        let uplink = programs.uplink.clone()?;
+        let handover = std::mem::take(&mut *self.handover.lock());
+        Some(Uplinks::new(config, *devices, *attachment, uplink, programs.xdp.clone(), handover))
     }
 
     /// Likewise those for the node's own processes.
     #[must_use]
     pub fn socket_lb(&self) -> Option<SocketLb> {
-        Some(SocketLb { root: self.config.bpf_root.clone(), programs: self.programs.sockets.clone()? })
+        Some(SocketLb { root: self.hooks.config.bpf_root.clone(), programs: self.hooks.programs.sockets.clone()? })
     }
 
     /// How programs are attached to interfaces.
     #[must_use]
     pub fn attachment(&self) -> Attachment {
-        self.attachment
+        self.hooks.attachment
     }
 
     #[must_use]
     pub fn config(&self) -> &Config {
-        &self.config
+        &self.hooks.config
     }
 
     #[must_use]
     pub fn devices(&self) -> Devices {
-        self.devices
+        self.hooks.devices
     }
 
     /// A loaded program, to be run on packets with [`crate::test_run`].
@@ -167,14 +164,14 @@ impl Datapath {
     /// If the configuration does not need it.
     #[must_use]
     pub fn program(&self, program: Program) -> BorrowedFd<'_> {
-        let uplink = || self.programs.uplink.as_ref().expect("the configuration uses uplinks");
+        let uplink = || self.hooks.programs.uplink.as_ref().expect("the configuration uses uplinks");
         match program {
             Program::NetdevIn => uplink()[0].as_fd(),
             Program::NetdevOut => uplink()[1].as_fd(),
-            Program::LxcIn => self.programs.pod.ingress.as_fd(),
-            Program::LxcOut => self.programs.pod.egress.as_fd(),
-            Program::OverlayIn => self.programs.overlay_in.as_fd(),
-            Program::FromHost => self.programs.from_host.as_fd(),
+            Program::LxcIn => self.hooks.programs.pod.ingress.as_fd(),
+            Program::LxcOut => self.hooks.programs.pod.egress.as_fd(),
+            Program::OverlayIn => self.hooks.programs.overlay_in.as_fd(),
+            Program::FromHost => self.hooks.programs.from_host.as_fd(),
         }
     }
 
@@ -188,46 +185,5 @@ impl Datapath {
     #[must_use]
     pub fn replaced_maps(&self) -> &[&'static str] {
         &self.replaced_maps
-    }
-
-    fn attacher(&self) -> Attacher {
-        Attacher::new(&self.config.bpf_root, self.attachment)
-    }
-
-    fn attach_node(&self) -> Result<(), Error> {
-        for (interface, ifindex, hook, program) in [
-            // First, because the others send packets there.
-            (pins::NET_DEVICE, self.devices.net, Hook::Ingress, &self.programs.to_proxy),
-            (self.config.tunnel_device(), self.devices.vxlan, Hook::Ingress, &self.programs.overlay_in),
-            (pins::HOST_DEVICE, self.devices.host, Hook::Egress, &self.programs.from_host),
-        ] {
-            self.put(Place { interface: interface.to_owned(), ifindex, hook }, program)?;
-        }
-        let (interface, ifindex) = (self.config.tunnel_device().to_owned(), self.devices.vxlan);
-        let place = Place { interface, ifindex, hook: Hook::Egress };
-        match &self.programs.overlay_out {
-            Some(program) => self.put(place, program),
-            None => {
-                self.attacher().remove(&place).map_err(|source| Error::Attach { interface: place.interface, source })
-            }
-        }
-    }
-
-    fn replace_pods(&self) -> Result<(), Error> {
-        let root = &self.config.bpf_root;
-        let places = self.attacher().pods();
-        for place in places.map_err(|source| Error::PinDirectory { path: pins::links(root), source })? {
-            let program = match place.hook {
-                Hook::Ingress => &self.programs.pod.ingress,
-                Hook::Egress => &self.programs.pod.egress,
-            };
-            self.put(place, program)?;
-        }
-        Ok(())
-    }
-
-    fn put(&self, place: Place, program: &OwnedFd) -> Result<(), Error> {
-        let attached = self.attacher().put(&place, program);
-        attached.map_err(|source| Error::Attach { interface: place.interface, source })
     }
 }

@@ -59,21 +59,27 @@ pub(crate) fn remove_outdated(root: &Path) -> Result<(), Error> {
     Ok(())
 }
 
-/// Replaces programs that use the old maps, and then copies the flows that began under them since the first copy.
+/// Replaces programs that use the old maps. Flows are copied right before, and those that began meanwhile right after.
 pub(crate) fn take_over(
     root: &Path,
     old_maps: &mut Vec<Arc<OldConntrack>>,
     replace: impl FnOnce() -> Result<(), Error>,
 ) -> Result<(), Error> {
+    copy_all(root, old_maps)?;
     set_cell(root, ConfigCell::CopyingFlows, u64::from(!old_maps.is_empty()))?;
-    let done = replace().and_then(|()| {
-        old_maps.drain(..).try_for_each(|old| {
-            let flows = old.copy(root)?;
-            tracing::info!(flows, from = old.name(), "tracked flows copied that began during the change of programs");
-            Ok(())
-        })
-    });
+    let done = replace().and_then(|()| copy_all(root, old_maps));
+    if done.is_ok() {
+        old_maps.clear();
+    }
     done.and(set_cell(root, ConfigCell::CopyingFlows, 0))
+}
+
+pub(crate) fn copy_all(root: &Path, old_maps: &[Arc<OldConntrack>]) -> Result<(), Error> {
+    for old in old_maps {
+        let flows = old.copy(root)?;
+        tracing::info!(flows, from = old.name(), "tracked flows copied from the conntrack map of another version");
+    }
+    Ok(())
 }
 
 /// Removes the pins of other versions, which nobody uses any more, and renews those for the way back.
@@ -167,7 +173,7 @@ impl OldConntrack {
     ///
     /// # Errors
     /// [`Error::CopyFlows`].
-    pub(crate) fn copy(&self, root: &Path) -> Result<usize, Error> {
+    fn copy(&self, root: &Path) -> Result<usize, Error> {
         self.copy_below(root).map_err(|source| Error::CopyFlows { path: pins::map(root, self.spec), source })
     }
 
@@ -195,7 +201,7 @@ impl OldConntrack {
         Ok(copied)
     }
 
-    pub(crate) fn name(&self) -> String {
+    fn name(&self) -> String {
         let pin = self.pin.as_ref().and_then(|pin| pin.file_name()).map(|name| name.to_string_lossy().into_owned());
         pin.unwrap_or_else(|| format!("{} of another layout", self.spec.name))
     }

@@ -4,6 +4,7 @@ use crate::{
     Acceleration, Config, Error, MapId, addr,
     attach::{Attachment, Place, uplink},
     devices::Devices,
+    hooks::Hooks,
     kernel::{Kernel, KernelError, Pair, Pinned},
     load,
     old_conntrack::{self, OldConntrack},
@@ -54,7 +55,16 @@ pub struct Uplinks {
     kernel: Pinned,
     /// The devices that have this process's programs; `None` while others may have those of an earlier process.
     attached: Option<BTreeSet<u32>>,
-    old_maps: Vec<Arc<OldConntrack>>,
+    handover: Handover,
+}
+
+/// What is left of an earlier process until the devices have our programs.
+#[derive(Default)]
+pub(crate) struct Handover {
+    pub(crate) old_maps: Vec<Arc<OldConntrack>>,
+    /// The other programs, if they change together with these. A request that a device has translated is answered through the
+    /// tunnel, so the reply is lost while the two use different maps.
+    pub(crate) hooks: Option<Arc<Hooks>>,
 }
 
 impl Uplinks {
@@ -64,7 +74,7 @@ impl Uplinks {
         attachment: Attachment,
         programs: Programs,
         xdp: Option<Arc<OwnedFd>>,
-        old_maps: Vec<Arc<OldConntrack>>,
+        handover: Handover,
     ) -> Self {
         let (kernel, config) = (Pinned::new(&config.bpf_root), config.clone());
         Self {
@@ -76,7 +86,7 @@ impl Uplinks {
             xdp,
             kernel,
             attached: None,
-            old_maps,
+            handover,
         }
     }
 
@@ -98,13 +108,23 @@ impl Uplinks {
         let written = plan::replace(&mut self.kernel, MapId::Uplinks, &devices.iter().map(row).collect());
         let wanted: BTreeSet<u32> = devices.iter().map(|device| device.index).collect();
         if self.attached.as_ref() != Some(&wanted) {
-            let (root, mut old_maps) = (self.config.bpf_root.clone(), std::mem::take(&mut self.old_maps));
-            let attached = old_conntrack::take_over(&root, &mut old_maps, || self.attach(devices, &wanted));
-            self.old_maps = old_maps;
-            attached?;
+            self.take_over(devices, &wanted)?;
         }
         written?;
         load::set_cell(&self.config.bpf_root, ConfigCell::HasBridge, devices.iter().any(|it| it.is_bridge).into())
+    }
+
+    fn take_over(&mut self, devices: &[Uplink], wanted: &BTreeSet<u32>) -> Result<(), Error> {
+        if let Some(hooks) = self.handover.hooks.take() {
+            hooks.attach_with(|| self.attach(devices, wanted))?;
+            self.handover.old_maps.clear();
+            return Ok(());
+        }
+        let root = self.config.bpf_root.clone();
+        let mut old_maps = std::mem::take(&mut self.handover.old_maps);
+        let attached = old_conntrack::take_over(&root, &mut old_maps, || self.attach(devices, wanted));
+        self.handover.old_maps = old_maps;
+        attached
     }
 
     fn attach(&mut self, devices: &[Uplink], wanted: &BTreeSet<u32>) -> Result<(), Error> {

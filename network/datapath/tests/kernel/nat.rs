@@ -118,6 +118,23 @@ fn the_node_resets_no_connection_while_flows_are_copied() {
     });
 }
 
+/// Regression: the tunnel changed to the new maps 50 ms before the devices, and lost the replies to what those had translated.
+#[test]
+fn the_tunnel_and_the_devices_change_to_other_maps_of_flows_together() {
+    on_node_with("together", with_everything, |node| {
+        let mut larger = node.datapath.config().clone();
+        assert!(datapath::Datapath::start(larger.clone()).unwrap().is_attached(), "nothing waits if the maps stay");
+        larger.flows.tcp *= 2;
+        let again = datapath::Datapath::start(larger).unwrap();
+        assert!(!again.is_attached());
+        // The old programs go on meanwhile.
+        node.client_sends(&tcp(at(node.client_ip(0), 1), at(remote_ip(0), 80), SYN));
+        again.uplinks().unwrap().set_devices(&[]).unwrap();
+        assert!(again.is_attached());
+        assert_eq!(again.kernel().dump(MapId::Ct4).unwrap().len(), 1);
+    });
+}
+
 #[test]
 fn what_is_not_ours_passes_unchanged() {
     on_uplink("not translated", |node, family| {
