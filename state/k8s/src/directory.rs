@@ -18,8 +18,8 @@ const MAX_DEPTH: usize = 16;
 /// The endings that `kubectl` reads.
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// The link by which release 0.2.0 reads the applied objects. It takes an object from the last file that has it.
-pub const LINK_TO_APPLIED: &str = "zzz-applied-for-0.2.0.json";
+/// How the name of the link or folder begins from which release 0.2.0 reads the applied objects. It takes an object from the last file that has it.
+pub const APPLIED_FOR_0_2: &str = "zzz-applied-for-0.2.0";
 
 /// How much of another file is read to find out whether it is a manifest.
 const SAMPLE_BYTES: u64 = 64 << 10;
@@ -94,7 +94,7 @@ pub(crate) fn is_manifest(path: &Path) -> bool {
 
 /// Whether it is a hidden file, as in mounted ConfigMaps, a backup file of an editor, or meant for another release.
 pub(crate) fn is_aside(name: &str) -> bool {
-    name.starts_with(['.', '#']) || name.ends_with('~') || name == LINK_TO_APPLIED
+    name.starts_with(['.', '#']) || name.ends_with('~') || name.starts_with(APPLIED_FOR_0_2)
 }
 
 /// Reads a manifest. The error is a message for the user.

@@ -60,7 +60,7 @@ pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError
 pub use applied::{Applied, applied_form, applied_name, is_applied};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};
-pub use directory::LINK_TO_APPLIED;
+pub use directory::APPLIED_FOR_0_2;
 pub use document::{Document, Reading, Text, Unreadable, read};
 pub use driver::{Source, SourceError, run};
 pub use excerpt::{Excerpt, excerpt};

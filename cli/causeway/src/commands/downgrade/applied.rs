@@ -1,40 +1,90 @@
 //! Keeps the applied objects in force under 0.2.0, which reads only the directory of manifests.
 //!
-//! That gets a link to the agent's copy of them, so it is never out of date. Our agent passes over the link.
+//! That gets a link to the agent's copy of them, so it is never out of date. The copy is one list, and 0.2.0 reads a whole list
+//! for each of its items, so many objects are written to a folder instead. Our agent passes over both.
 
-use std::fs::OpenOptions;
-use std::io::{ErrorKind, Write};
+use std::fs::{self, OpenOptions};
+use std::io::{self, ErrorKind, Write};
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail};
 use bootstrap::{Layout, files};
+use k8s::APPLIED_FOR_0_2;
+use serde::Deserialize;
+use serde_json::Value;
 
 const COPY: &str = "applied.json";
 const NO_OBJECTS: &str = r#"{"apiVersion":"v1","kind":"List","items":[]}"#;
 
+/// 0.2.0 refuses a larger file. A list may make it read as much.
+const MAX_BYTES: usize = 16 << 20;
+
 pub(super) struct Plan {
     copy: PathBuf,
-    link: PathBuf,
+    places: Places,
+    /// Whether 0.2.0 can read the copy itself.
+    is_small: bool,
 }
 
-/// For a package of 0.2.0 that is installed without a preparation. It cannot be refused, but it must open no pod.
+/// Where 0.2.0 finds the objects. Only one of the two is there at a time.
+struct Places {
+    link: PathBuf,
+    folder: PathBuf,
+}
+
+#[derive(Deserialize)]
+struct List {
+    items: Vec<Value>,
+}
+
+/// For the moment in which a package of 0.2.0 is installed. It cannot be refused, but it must open no pod.
 pub(super) fn keep_unprepared(layout: &Layout) -> Result<()> {
     let has_copy = bootstrap::lib_dir(layout)?.join(COPY).exists();
-    if has_copy && let Some(plan) = Plan::of_host(layout)?.filter(|plan| !plan.link.is_symlink()) {
-        plan.carry_out()?;
+    let Some(plan) = has_copy.then(|| Plan::of_host(layout)).transpose()?.flatten() else { return Ok(()) };
+    let was_prepared = plan.places.link.is_symlink() || plan.places.folder.exists();
+    plan.carry_out()?;
+    if !was_prepared {
         eprintln!("causeway: `causeway prepare-downgrade 0.2.0` was not run, so 0.2.0 may not start. {}", plan.loss());
     }
     Ok(())
 }
 
-pub(super) fn remove_link(layout: &Layout) -> Result<()> {
-    manifests(layout)?.map_or(Ok(()), |folder| files::remove(&Path::new(&folder).join(k8s::LINK_TO_APPLIED)))
+pub(super) fn remove(layout: &Layout) -> Result<()> {
+    let Some(places) = manifests(layout)?.as_deref().map(Places::below) else { return Ok(()) };
+    files::remove(&places.link)?;
+    files::remove(&places.folder)
 }
 
 fn manifests(layout: &Layout) -> Result<Option<String>> {
     Ok(bootstrap::options_of(layout, "agent")?.remove("k8s-manifests"))
 }
+
+/// The objects, and the size of their list.
+fn read_copy(copy: &Path) -> Result<(Vec<Value>, usize)> {
+    let text = match fs::read(copy) {
+        Err(error) if error.kind() == ErrorKind::NotFound => NO_OBJECTS.into(),
+        read => read.with_context(|| format!("read {}", copy.display()))?,
+    };
+    let list: List = serde_json::from_slice(&text).with_context(|| format!("understand {}", copy.display()))?;
+    Ok((list.items, text.len()))
+}
+
+/// The texts of YAML files with these objects.
+fn split(objects: &[Value]) -> Vec<String> {
+    let mut texts: Vec<String> = Vec::new();
+    for object in objects {
+        let document = format!("---\n{object}\n");
+        match texts.last_mut().filter(|text| text.len() + document.len() <= MAX_BYTES) {
+            Some(text) => text.push_str(&document),
+            None => texts.push(document),
+        }
+    }
+    texts
+}
+
+// === impl Plan ===
 
 impl Plan {
     pub(super) fn of_host(layout: &Layout) -> Result<Option<Self>> {
@@ -49,40 +99,80 @@ impl Plan {
         }
         let manifests =
             manifests.context("nothing is changed: applied policies need a directory, so set k8s-manifests")?;
-        let entries = std::fs::read_dir(manifests).into_iter().flatten().flatten();
+        let entries = fs::read_dir(manifests).into_iter().flatten().flatten();
         let mut names = entries.map(|entry| entry.file_name());
-        if let Some(later) = names.find(|name| name.as_encoded_bytes() > k8s::LINK_TO_APPLIED.as_bytes()) {
+        let ours = APPLIED_FOR_0_2.as_bytes();
+        if let Some(later) = names.find(|name| name.as_bytes() > ours && !name.as_bytes().starts_with(ours)) {
             bail!(
                 "nothing is changed: of two objects with one name 0.2.0 takes that of the last file, so rename {manifests}/{} to \
-                 come before {}",
+                 come before {APPLIED_FOR_0_2}",
                 later.display(),
-                k8s::LINK_TO_APPLIED
             );
         }
-        Ok(Some(Self { copy, link: Path::new(manifests).join(k8s::LINK_TO_APPLIED) }))
+        let (objects, bytes) = read_copy(&copy)?;
+        let is_small = objects.len().saturating_mul(bytes) <= MAX_BYTES;
+        Ok(Some(Self { copy, places: Places::below(manifests), is_small }))
     }
 
     pub(super) fn loss(&self) -> String {
+        let how = match self.is_small {
+            true => format!("through the link {}", self.places.link.display()),
+            false => format!(
+                "through a copy in {}, which only this command and the package renew. Remove it if you go on to 0.3.0",
+                self.places.folder.display()
+            ),
+        };
         format!(
-            "`causeway apply` and `delete` no longer reach this host. The applied objects stay in force through the link {}. \
-             If a file beside it has one of them too, the status is `degraded` until you remove it from that file",
-            self.link.display()
+            "`causeway apply` and `delete` no longer reach this host. The applied objects stay in force {how}. \
+             If another file has one of them too, the status is `degraded` until you remove it from that file"
         )
     }
 
     pub(super) fn carry_out(&self) -> Result<()> {
-        let link = || {
-            match OpenOptions::new().write(true).create_new(true).mode(files::PRIVATE).open(&self.copy) {
-                Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
-                created => created?.write_all(NO_OBJECTS.as_bytes())?,
-            }
-            self.link.parent().map_or(Ok(()), std::fs::create_dir_all)?;
-            if self.link.symlink_metadata().is_ok() {
-                std::fs::remove_file(&self.link)?;
-            }
-            std::os::unix::fs::symlink(&self.copy, &self.link)
-        };
-        link().with_context(|| format!("link {} to {}", self.link.display(), self.copy.display()))
+        let Places { link, folder } = &self.places;
+        if self.is_small {
+            self.make_link().with_context(|| format!("link {} to {}", link.display(), self.copy.display()))?;
+            return files::remove(folder);
+        }
+        self.write_folder()?;
+        files::remove(link)
+    }
+
+    fn make_link(&self) -> io::Result<()> {
+        let link = &self.places.link;
+        match OpenOptions::new().write(true).create_new(true).mode(files::PRIVATE).open(&self.copy) {
+            Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+            created => created?.write_all(NO_OBJECTS.as_bytes())?,
+        }
+        link.parent().map_or(Ok(()), fs::create_dir_all)?;
+        if link.symlink_metadata().is_ok() {
+            fs::remove_file(link)?;
+        }
+        std::os::unix::fs::symlink(&self.copy, link)
+    }
+
+    /// If the disk is full, the folder of an earlier run stays whole.
+    fn write_folder(&self) -> Result<()> {
+        let folder = &self.places.folder;
+        // No release reads a hidden folder.
+        let unfinished = folder.with_file_name(format!(".{APPLIED_FOR_0_2}"));
+        files::remove(&unfinished)?;
+        files::folder(&unfinished)?;
+        let (objects, _) = read_copy(&self.copy)?;
+        for (index, text) in split(&objects).iter().enumerate() {
+            files::write(&unfinished.join(format!("{index}.yaml")), text, files::PRIVATE)?;
+        }
+        files::remove(folder)?;
+        fs::rename(&unfinished, folder).with_context(|| format!("make {}", folder.display()))
+    }
+}
+
+// === impl Places ===
+
+impl Places {
+    fn below(manifests: &str) -> Self {
+        let folder = Path::new(manifests).join(APPLIED_FOR_0_2);
+        Self { link: folder.with_added_extension("json"), folder }
     }
 }
 
@@ -97,11 +187,29 @@ mod tests {
         let manifests = folder.path().join("manifests");
         let linked = || {
             Plan::read(folder.path(), manifests.to_str()).unwrap().unwrap().carry_out().unwrap();
-            std::fs::read_to_string(manifests.join(k8s::LINK_TO_APPLIED)).unwrap()
+            fs::read_to_string(manifests.join("zzz-applied-for-0.2.0.json")).unwrap()
         };
         assert_eq!(linked(), NO_OBJECTS);
-        std::fs::write(folder.path().join(COPY), "applied").unwrap();
-        assert_eq!(linked(), "applied");
+        fs::write(folder.path().join(COPY), r#"{"items": [1]}"#).unwrap();
+        assert_eq!(linked(), r#"{"items": [1]}"#);
+    }
+
+    /// Regression: 0.2.0 refused a list of 17 MB, which opened the pods, and did not get through one of 3,000 objects.
+    #[test]
+    fn many_or_large_objects_are_documents_in_files_that_0_2_takes() {
+        let lib_dir = tempfile::tempdir().unwrap();
+        let manifests = lib_dir.path().join("manifests");
+        let places = Places::below(manifests.to_str().unwrap());
+        for (count, bytes, files) in [(18, 1 << 20, 2), (3000, 200, 1), (3, 200, 0)] {
+            let objects = vec![serde_json::json!({"text": "x".repeat(bytes)}); count];
+            fs::write(lib_dir.path().join(COPY), serde_json::json!({"items": objects}).to_string()).unwrap();
+            Plan::read(lib_dir.path(), manifests.to_str()).unwrap().unwrap().carry_out().unwrap();
+            let entries = fs::read_dir(&places.folder).into_iter().flatten();
+            let texts: Vec<_> = entries.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
+            assert_eq!((texts.len(), places.link.exists()), (files, files == 0));
+            assert!(texts.iter().all(|text| text.len() <= MAX_BYTES));
+            assert!(files == 0 || texts.concat().matches("---\n{").count() == count);
+        }
     }
 
     #[test]
@@ -110,9 +218,9 @@ mod tests {
         let manifests = folder.path().join("manifests");
         let read = || Plan::read(folder.path(), manifests.to_str());
         read().unwrap().unwrap().carry_out().unwrap();
-        std::fs::write(manifests.join("zz-web.yaml"), "").unwrap();
+        fs::write(manifests.join("zz-web.yaml"), "").unwrap();
         read().unwrap().unwrap().carry_out().unwrap();
-        std::fs::write(manifests.join("über.yaml"), "").unwrap();
+        fs::write(manifests.join("über.yaml"), "").unwrap();
         assert!(read().err().unwrap().to_string().contains("über.yaml"));
     }
 }

@@ -24,7 +24,7 @@ pub(super) fn run(host: &Host) -> Result<()> {
         changed.extend(file.has_changed().then_some(file));
     }
     changed.iter().try_for_each(MarkedFile::write)?;
-    applied::remove_link(&layout)?;
+    applied::remove(&layout)?;
     if changed.is_empty() {
         return print("No option was turned off on this host.\n");
     }
