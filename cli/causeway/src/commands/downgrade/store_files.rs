@@ -43,10 +43,21 @@ impl StoreOptions {
     pub(super) fn of(mut file: MarkedFile) -> Result<Self> {
         let had_peers = !file.turn_off(|key| FOR_PEERS.contains(&key))?.is_empty();
         let lost = file.turn_off(|key| NEW_KEYS.contains(&key) || key.starts_with("peer-"))?;
+        write_whole_durations(&mut file)?;
         let backups = if lost.iter().any(|key| key == "backup-dir") { ", so the store takes no backups" } else { "" };
         let loss = (!lost.is_empty()).then(|| format!("{} loses {}{backups}", file.path().display(), lost.join(", ")));
         Ok(Self { file, had_peers, loss })
     }
+}
+
+/// 0.2.0 takes no fraction, as in `1.5h`.
+fn write_whole_durations(file: &mut MarkedFile) -> Result<()> {
+    for (key, value) in file.values()? {
+        if let Some(duration) = value.as_str().filter(|text| text.contains('.')).and_then(runtime::duration) {
+            file.set(&key, &json!(format!("{}ms", duration.as_millis().max(1))))?;
+        }
+    }
+    Ok(())
 }
 
 /// The directory that `store.yaml` names, which the owner may have moved to another disk.
@@ -90,6 +101,13 @@ mod tests {
         );
         assert!(!options.had_peers);
         assert!(!StoreOptions::of(file("name: default\r\n")).unwrap().file.has_changed());
+    }
+
+    #[test]
+    fn a_fraction_becomes_whole_milliseconds() {
+        let options = StoreOptions::of(file("name: a.b\nauto-compaction-retention: 1.5h\n")).unwrap();
+        let expected = json!({"name": "a.b", "auto-compaction-retention": "5400000ms"});
+        assert_eq!(json!(options.file.values().unwrap()), expected);
     }
 
     /// Regression: a store of three members was taken for one without peers.
