@@ -52,7 +52,7 @@ fn a_release_goes_through_its_life() {
         .stage("from cert-manager", in_cluster(certificates::other_methods_go_on_with_the_authority_of_cert_manager))
         .stage("rotation", in_cluster(way_back::a_retired_authority_does_not_come_back))
         .stage("unread values", in_cluster(way_back::the_chart_of_0_2_loses_only_what_is_named))
-        .stage("a failed upgrade", in_cluster(way_back::a_failed_upgrade_is_named))
+        .stage("a failed upgrade", in_cluster(way_back::a_failed_upgrade_is_named_and_keeps_the_defaults))
         .stage("without Helm", in_cluster(way_back::without_helm_the_values_keep_the_authorities))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))

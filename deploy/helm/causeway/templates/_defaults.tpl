@@ -19,12 +19,20 @@
 {{- end }}
 {{- end }}
 
-{{/* Those of the release in the cluster. Before 0.4.0 its options did not say, but 0.3.0 always wrote some that 0.2.0 lacked. */}}
+{{/*
+Those of the release in the cluster. The agents have them too, because an upgrade can fail between the two objects. Before 0.4.0
+neither said, but no value takes this argument from the agents of 0.3.0. Its options tell less well: an empty one is left out.
+*/}}
 {{- define "causeway.runningDefaults" }}
-{{- $running := lookup "v1" "ConfigMap" .Release.Namespace "causeway-config" | dig "data" dict }}
-{{- if hasKey $running "defaults-of" }}
-  {{- ternary (get $running "defaults-of") .Chart.AppVersion (semverCompare (print "<=" .Chart.AppVersion) (get $running "defaults-of")) }}
-{{- else if and $running (lt (len (pick $running "cni-exclusive" "external-envoy-proxy" "policy-deny-response")) 3) }}
+{{- $options := lookup "v1" "ConfigMap" .Release.Namespace "causeway-config" | dig "data" dict }}
+{{- $agents := dict }}
+{{- if $options }}{{ $agents = lookup "apps/v1" "DaemonSet" .Release.Namespace "causeway" }}{{ end }}
+{{- $named := get $options "defaults-of" | default (dig "metadata" "annotations" "causeway/defaults-of" "" $agents) }}
+{{- if $named }}
+  {{- ternary $named .Chart.AppVersion (semverCompare (print "<=" .Chart.AppVersion) $named) }}
+{{- else if $agents }}
+  {{- dig "spec" "template" "spec" "containers" list $agents | toJson | contains "--allow-cluster-change" | ternary "0.3.0" "0.2.0" }}
+{{- else if and $options (lt (len (pick $options "cni-exclusive" "external-envoy-proxy" "policy-deny-response")) 3) }}
   {{- "0.2.0" }}
 {{- else }}
   {{- "0.3.0" }}

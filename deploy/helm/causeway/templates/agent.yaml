@@ -11,6 +11,7 @@
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
+  annotations: {causeway/defaults-of: {{ quote .Values.defaultsOf }}}
 spec:
   selector: {matchLabels: {k8s-app: causeway}}
   updateStrategy: {{ toJson .Values.updateStrategy }}

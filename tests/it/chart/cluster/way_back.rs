@@ -68,20 +68,25 @@ pub(super) fn the_chart_of_0_2_loses_only_what_is_named(cluster: &Cluster) -> Re
     Ok(())
 }
 
-/// Regression: the advice was that the chart is of an earlier release, while agents of the newer one ran.
-pub(super) fn a_failed_upgrade_is_named(cluster: &Cluster) -> Result<()> {
+/// Regression: the advice was that the chart is of an earlier release, while agents of the newer one ran. And an empty value made
+/// 0.3.0 look like 0.2.0.
+pub(super) fn a_failed_upgrade_is_named_and_keeps_the_defaults(cluster: &Cluster) -> Result<()> {
     let api = cluster.api;
     let admin = Administrator::new([("east", api)])?;
-    remove_all(cluster)?;
-    api.helm(&["install", "causeway", &chart_of("1741278b")?, "--skip-crds"])?;
-    let metadata = json!({"name": "causeway-config", "namespace": "kube-system"});
-    let edited = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"debug": "true"}});
-    api.apply(&format!("{CORE}/configmaps"), &edited)?;
-    let upgrade = ["upgrade", "causeway", CHART, "--reset-then-reuse-values", "--force-conflicts"];
-    ensure!(api.helm(&upgrade[..4]).is_err(), "the edit is no conflict");
-    admin.is_refused("prepare-downgrade 0.3.0 --context east", &["revision 2", "--force-conflicts"])?;
-    api.helm(&upgrade)?;
-    admin.causeway("prepare-downgrade 0.3.0 --context east").map(drop)
+    for (commit, release) in RELEASES {
+        remove_all(cluster)?;
+        api.helm(&["install", "causeway", &chart_of(commit)?, "--skip-crds", "--set", "policyDenyResponse="])?;
+        let metadata = json!({"name": "causeway-config", "namespace": "kube-system"});
+        let edited = json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": {"debug": "true"}});
+        api.apply(&format!("{CORE}/configmaps"), &edited)?;
+        let upgrade = ["upgrade", "causeway", CHART, "--reset-then-reuse-values", "--force-conflicts"];
+        ensure!(api.helm(&upgrade[..4]).is_err(), "the edit is no conflict");
+        admin.is_refused("prepare-downgrade 0.3.0 --context east", &["revision 2", "--force-conflicts"])?;
+        api.helm(&upgrade)?;
+        let options = api.get(&format!("{CORE}/configmaps/causeway-config"))?;
+        ensure!(options["data"]["defaults-of"] == release, "{release}: {options}");
+    }
+    Ok(())
 }
 
 /// Regression: the advice was older defaults alone, with which a rendering has new authorities.
