@@ -60,7 +60,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         None if args.kubernetes.is_given() => {
             bail!("--undo is for plain hosts: `helm rollback` to the revision before the preparation undoes it")
         }
-        None if args.unprepared => applied::keep_unprepared(&args.host.layout())?,
+        None if args.unprepared => applied::keep_unprepared(&args.host.layout()).await?,
         None => tokio::task::block_in_place(|| undo::run(&args.host))?,
     }
     Ok(ExitCode::SUCCESS)

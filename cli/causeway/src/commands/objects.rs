@@ -4,7 +4,7 @@ pub(crate) mod apply;
 pub(crate) mod delete;
 mod files;
 pub(crate) mod get;
-mod store;
+pub(crate) mod store;
 
 /// The namespace of objects that name none.
 const DEFAULT_NAMESPACE: &str = "default";

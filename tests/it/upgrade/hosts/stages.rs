@@ -93,6 +93,9 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
         let said = scene.hosts.host(name)?.run(&format!("{command} {}", if is_0_2 { "--force" } else { "" }))?;
         ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
     }
+    if is_0_2 {
+        a_policy_that_the_agent_has_missed_is_kept(scene)?;
+    }
     // Beta had no applied object when it was prepared.
     scene.hosts.host("b1")?.run(CLOSE_LATE)?;
     says(scene.hosts.host("b1")?, "cat /var/lib/causeway/applied.json", |copy| copy.contains("late"))?;
@@ -108,6 +111,19 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
     }
     let is_closed = |pod| scene.peers.get("client").gets_no_answer(scene.peers.get(pod).at(false, PORT));
     ["late", "later", "last"].into_iter().try_for_each(is_closed)
+}
+
+/// The package's script reads the store. The link led to a copy without that policy, and its pods stayed open.
+fn a_policy_that_the_agent_has_missed_is_kept(scene: &Scene) -> Result<()> {
+    let a4 = scene.hosts.host("a4")?;
+    a4.run("systemctl stop causeway-agent")?;
+    scene
+        .hosts
+        .host("a1")?
+        .run(&CLOSE_LATE.replace("name: late", "name: missed").replace("[late, later, last]", "[missed]"))?;
+    a4.run("causeway prepare-downgrade --unprepared; grep -R missed /etc/causeway/manifests")?;
+    a4.run("systemctl start causeway-agent")?;
+    scene.is_ready("a4")
 }
 
 fn refusals_change_nothing(host: &Host, command: &str) -> Result<()> {

@@ -1,13 +1,16 @@
 //! Keeps the applied objects in force under 0.2.0, which reads only the directory of manifests.
 //!
 //! That gets a link to the agent's copy of them, so it is never out of date. The copy is one list, and 0.2.0 reads a whole list
-//! for each of its items, so many objects are written to a folder instead. Our agent passes over both.
+//! for each of its items, so many objects are written to a folder instead; likewise if the agent has missed a change. Our agent
+//! passes over both.
 
+use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail};
 use bootstrap::{Layout, files};
@@ -15,17 +18,26 @@ use k8s::APPLIED_FOR_0_2;
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::losses::Loss;
+use crate::commands::objects::store::Store;
+
 const COPY: &str = "applied.json";
 const NO_OBJECTS: &str = r#"{"apiVersion":"v1","kind":"List","items":[]}"#;
 
 /// 0.2.0 refuses a larger file. A list may make it read as much.
 const MAX_BYTES: usize = 16 << 20;
 
+const FOR_THE_STORE: Duration = Duration::from_secs(10);
+
 pub(super) struct Plan {
     copy: PathBuf,
     places: Places,
+    /// By name.
+    objects: BTreeMap<String, Value>,
     /// Whether 0.2.0 can read the copy itself.
-    is_small: bool,
+    can_link: bool,
+    /// Why the copy could not be compared with the store.
+    doubt: Option<String>,
 }
 
 /// Where 0.2.0 finds the objects. Only one of the two is there at a time.
@@ -40,13 +52,18 @@ struct List {
 }
 
 /// For the moment in which a package of 0.2.0 is installed. It cannot be refused, but it must open no pod.
-pub(super) fn keep_unprepared(layout: &Layout) -> Result<()> {
-    let has_copy = bootstrap::lib_dir(layout)?.join(COPY).exists();
-    let Some(plan) = has_copy.then(|| Plan::of_host(layout)).transpose()?.flatten() else { return Ok(()) };
+pub(super) async fn keep_unprepared(layout: &Layout) -> Result<()> {
+    let Some(plan) = Plan::of_host(layout).await? else { return Ok(()) };
     let was_prepared = plan.places.link.is_symlink() || plan.places.folder.exists();
-    plan.carry_out()?;
-    if !was_prepared {
-        eprintln!("causeway: `causeway prepare-downgrade 0.2.0` was not run, so 0.2.0 may not start. {}", plan.loss());
+    if let Some(doubt) = plan.doubt() {
+        eprintln!("causeway: {}", doubt.text);
+    }
+    if was_prepared {
+        plan.carry_out()?;
+    } else if !plan.objects.is_empty() || plan.copy.exists() {
+        plan.carry_out()?;
+        let loss = plan.loss().text;
+        eprintln!("causeway: `causeway prepare-downgrade 0.2.0` was not run, so 0.2.0 may not start. {loss}");
     }
     Ok(())
 }
@@ -71,10 +88,17 @@ fn read_copy(copy: &Path) -> Result<(Vec<Value>, usize)> {
     Ok((list.items, text.len()))
 }
 
+async fn read_store(layout: &Layout) -> Result<Store> {
+    let cluster =
+        bootstrap::options_of(layout, "agent")?.remove("cluster-name").context("no file sets cluster-name")?;
+    let how = format!("etcd.config={}", layout.store_client().display());
+    tokio::time::timeout(FOR_THE_STORE, Store::open(&how, cluster.parse()?)).await.context("it does not answer")?
+}
+
 /// The texts of YAML files with these objects.
-fn split(objects: &[Value]) -> Vec<String> {
+fn split(objects: &BTreeMap<String, Value>) -> Vec<String> {
     let mut texts: Vec<String> = Vec::new();
-    for object in objects {
+    for object in objects.values() {
         let document = format!("---\n{object}\n");
         match texts.last_mut().filter(|text| text.len() + document.len() <= MAX_BYTES) {
             Some(text) => text.push_str(&document),
@@ -87,8 +111,19 @@ fn split(objects: &[Value]) -> Vec<String> {
 // === impl Plan ===
 
 impl Plan {
-    pub(super) fn of_host(layout: &Layout) -> Result<Option<Self>> {
-        Self::read(&bootstrap::lib_dir(layout)?, manifests(layout)?.as_deref())
+    pub(super) async fn of_host(layout: &Layout) -> Result<Option<Self>> {
+        let Some(mut plan) = Self::read(&bootstrap::lib_dir(layout)?, manifests(layout)?.as_deref())? else {
+            return Ok(None);
+        };
+        match read_store(layout).await {
+            Ok(store) => {
+                let copied = plan.objects.clone();
+                store.renew(&mut plan.objects);
+                plan.can_link &= plan.objects == copied;
+            }
+            Err(error) => plan.doubt = Some(format!("{error:#}")),
+        }
+        Ok(Some(plan))
     }
 
     /// `None` if the host has no objects of either kind. Otherwise some may still be applied before 0.2.0 starts.
@@ -110,27 +145,35 @@ impl Plan {
             );
         }
         let (objects, bytes) = read_copy(&copy)?;
-        let is_small = objects.len().saturating_mul(bytes) <= MAX_BYTES;
-        Ok(Some(Self { copy, places: Places::below(manifests), is_small }))
+        let can_link = objects.len().saturating_mul(bytes) <= MAX_BYTES;
+        let objects = objects.into_iter().map(|object| (k8s::applied_name(&object), object)).collect();
+        Ok(Some(Self { copy, places: Places::below(manifests), objects, can_link, doubt: None }))
     }
 
-    pub(super) fn loss(&self) -> String {
-        let how = match self.is_small {
+    pub(super) fn doubt(&self) -> Option<Loss> {
+        let why = self.doubt.as_ref()?;
+        Some(Loss::of_security(format!(
+            "Pods stay open whose policies were applied since this host last reached the store, which cannot be read now: {why}"
+        )))
+    }
+
+    pub(super) fn loss(&self) -> Loss {
+        let how = match self.can_link {
             true => format!("through the link {}", self.places.link.display()),
             false => format!(
                 "through a copy in {}, which only this command and the package renew. Remove it if you go on to 0.3.0",
                 self.places.folder.display()
             ),
         };
-        format!(
-            "`causeway apply` and `delete` no longer reach this host. The applied objects stay in force {how}. \
-             If another file has one of them too, the status is `degraded` until you remove it from that file"
-        )
+        Loss::other(format!(
+            "`causeway apply` and `delete` no longer reach this host, nor one that joins later. Here the applied objects stay in \
+             force {how}. If another file has one of them too, the status is `degraded` until you remove it from that file"
+        ))
     }
 
     pub(super) fn carry_out(&self) -> Result<()> {
         let Places { link, folder } = &self.places;
-        if self.is_small {
+        if self.can_link {
             self.make_link().with_context(|| format!("link {} to {}", link.display(), self.copy.display()))?;
             return files::remove(folder);
         }
@@ -158,8 +201,7 @@ impl Plan {
         let unfinished = folder.with_file_name(format!(".{APPLIED_FOR_0_2}"));
         files::remove(&unfinished)?;
         files::folder(&unfinished)?;
-        let (objects, _) = read_copy(&self.copy)?;
-        for (index, text) in split(&objects).iter().enumerate() {
+        for (index, text) in split(&self.objects).iter().enumerate() {
             files::write(&unfinished.join(format!("{index}.yaml")), text, files::PRIVATE)?;
         }
         files::remove(folder)?;
@@ -201,7 +243,9 @@ mod tests {
         let manifests = lib_dir.path().join("manifests");
         let places = Places::below(manifests.to_str().unwrap());
         for (count, bytes, files) in [(18, 1 << 20, 2), (3000, 200, 1), (3, 200, 0)] {
-            let objects = vec![serde_json::json!({"text": "x".repeat(bytes)}); count];
+            let objects = (0..count)
+                .map(|index| serde_json::json!({"metadata": {"name": format!("n{index}")}, "text": "x".repeat(bytes)}))
+                .collect::<Vec<_>>();
             fs::write(lib_dir.path().join(COPY), serde_json::json!({"items": objects}).to_string()).unwrap();
             Plan::read(lib_dir.path(), manifests.to_str()).unwrap().unwrap().carry_out().unwrap();
             let entries = fs::read_dir(&places.folder).into_iter().flatten();

@@ -59,8 +59,9 @@ impl Plan {
             if options.is_on(agents::ENVOY) {
                 plan.files[0].file.set(agents::ENVOY, &json!(false))?;
             }
-            plan.applied = applied::Plan::of_host(&layout)?;
-            plan.losses.extend(plan.applied.as_ref().map(|applied| Loss::other(applied.loss())));
+            plan.applied = applied::Plan::of_host(&layout).await?;
+            plan.losses.extend(plan.applied.as_ref().and_then(applied::Plan::doubt));
+            plan.losses.extend(plan.applied.as_ref().map(applied::Plan::loss));
             plan.read_store(&layout).await?;
         }
         Ok(plan)

@@ -30,13 +30,13 @@ pub(super) struct Options {
     cluster_name: Option<ClusterName>,
 }
 
-pub(super) struct Store {
+pub(crate) struct Store {
     client: Arc<kvstore::Client>,
     pub(super) cluster: ClusterName,
     /// By name. A value that is not JSON is `null`.
     pub(super) objects: BTreeMap<String, Value>,
-    /// The names of objects that were deleted long ago.
-    forgotten: Vec<String>,
+    /// The names of objects that were deleted, with the time.
+    deleted: BTreeMap<String, u64>,
 }
 
 // === impl Options ===
@@ -46,19 +46,8 @@ impl Options {
     pub(super) async fn open(&self) -> Result<Store> {
         let cluster = self.cluster().await?;
         let chosen = self.kvstore_opt.clone().unwrap_or_else(default_store);
-        let client = kvstore::Options::parse(&chosen)?.connect().await?;
-        let prefix = own::objects_prefix(&cluster);
-        let listed = kvstore::list(&*client, prefix.clone(), 0).await;
-        let listed = listed.with_context(|| format!("read the store at {chosen} (--kvstore-opt chooses another)"))?;
-        let mut store = Store { client, cluster, objects: BTreeMap::new(), forgotten: Vec::new() };
-        for kv in listed.kvs {
-            let Some(name) = wire::key::name_after(&prefix, &kv.key).map(str::to_owned) else { continue };
-            match own::decode_deleted_object(&kv.value) {
-                Some(at) => store.forgotten.extend((now().saturating_sub(at) > REMEMBERED_SECS).then_some(name)),
-                None => drop(store.objects.insert(name, serde_json::from_slice(&kv.value).unwrap_or_default())),
-            }
-        }
-        Ok(store)
+        let opened = Store::open(&chosen, cluster).await;
+        opened.with_context(|| format!("read the store at {chosen} (--kvstore-opt chooses another)"))
     }
 
     async fn cluster(&self) -> Result<ClusterName> {
@@ -83,6 +72,28 @@ impl Options {
 // === impl Store ===
 
 impl Store {
+    /// `how` is a value of `--kvstore-opt`.
+    pub(crate) async fn open(how: &str, cluster: ClusterName) -> Result<Self> {
+        let client = kvstore::Options::parse(how)?.connect().await?;
+        let prefix = own::objects_prefix(&cluster);
+        let listed = kvstore::list(&*client, prefix.clone(), 0).await?;
+        let mut store = Self { client, cluster, objects: BTreeMap::new(), deleted: BTreeMap::new() };
+        for kv in listed.kvs {
+            let Some(name) = wire::key::name_after(&prefix, &kv.key).map(str::to_owned) else { continue };
+            match own::decode_deleted_object(&kv.value) {
+                Some(at) => drop(store.deleted.insert(name, at)),
+                None => drop(store.objects.insert(name, serde_json::from_slice(&kv.value).unwrap_or_default())),
+            }
+        }
+        Ok(store)
+    }
+
+    /// Makes the changes to a host's copy that its agent would make.
+    pub(crate) fn renew(self, copy: &mut BTreeMap<String, Value>) {
+        copy.retain(|name, _| !self.deleted.contains_key(name));
+        copy.extend(self.objects.into_iter().filter(|(name, object)| k8s::applied_name(object) == *name));
+    }
+
     /// Writes objects, and for `None` that they are deleted. `done` gets the index of each as soon as the store has it.
     pub(super) async fn write(&self, changes: &[(&str, Option<&Value>)], mut done: impl FnMut(usize)) -> Result<()> {
         let value = |object: Option<&Value>| {
@@ -130,9 +141,10 @@ impl Store {
 
     /// Removes the keys of objects that were deleted long ago, unless somebody has applied them meanwhile.
     pub(super) async fn forget_old_deletes(&self) -> Result<()> {
-        for key in self.forgotten.iter().map(|name| self.key(name)) {
+        let is_old = |at| now().saturating_sub(at) > REMEMBERED_SECS;
+        for (name, _) in self.deleted.iter().filter(|(_, at)| is_old(**at)) {
+            let key = self.key(name);
             let found = self.client.range(kvstore::Range::key(key.clone())).await?.kvs.pop();
-            let is_old = |at| now().saturating_sub(at) > REMEMBERED_SECS;
             if let Some(kv) = found.filter(|kv| own::decode_deleted_object(&kv.value).is_some_and(is_old)) {
                 let is_same = kvstore::Compare::ModRevision(kv.key, kv.mod_revision);
                 self.client.txn(Txn::when([is_same]).then([Op::delete(key)])).await?;
