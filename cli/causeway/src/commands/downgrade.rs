@@ -32,8 +32,8 @@ pub(crate) struct Args {
     /// Accept what is lost
     #[arg(long, short)]
     force: bool,
-    /// Turn on again what an earlier run has turned off on this host
-    #[arg(long, conflicts_with_all = ["release", "force"])]
+    /// Turn on again what an earlier run has turned off on this host. It needs --force if that cuts off other hosts
+    #[arg(long, conflicts_with = "release")]
     undo: bool,
     /// For the package's script: 0.2.0 is being installed
     #[arg(long, hide = true, conflicts_with_all = ["release", "force", "undo"])]
@@ -58,10 +58,12 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             plan.carry_out(&args.host).await?;
         }
         None if args.kubernetes.is_given() => {
-            bail!("--undo is for plain hosts: `helm rollback` to the revision before the preparation undoes it")
+            bail!(
+                "--undo is for plain hosts. With Helm, set the values again, and turn encryption on by the steps of docs/encryption.md"
+            )
         }
         None if args.unprepared => applied::keep_unprepared(&args.host.layout()).await?,
-        None => tokio::task::block_in_place(|| undo::run(&args.host))?,
+        None => tokio::task::block_in_place(|| undo::run(&args.host, args.force))?,
     }
     Ok(ExitCode::SUCCESS)
 }
