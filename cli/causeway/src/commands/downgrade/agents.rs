@@ -69,8 +69,15 @@ const FAULTS_IN_0_2: &str = "The faults that the changelog of 0.3.0 marks with \
 const OPENED_IN_0_2: &str = "Pods become open: with policy-on-unsupported=open, 0.2.0 drops each policy that has a rule for HTTP, TLS, a \
     listener or authentication. Set it to closed first, and such rules allow nothing";
 
-const FEWER_DEVICES: &str =
-    "0.2.0 serves only the devices with a default route or the node's address. Name the others in `devices` first";
+const FEWER_DEVICES: &str = "0.2.0 serves only the devices with a default route or the node's address. Name the other Ethernet devices in `devices` first";
+
+const ONLY_ETHERNET: &str = "The host firewall opens at devices without Ethernet, such as those of a VPN. 0.2.0 cannot serve them, \
+    whatever `devices` says: guard them by other means first";
+
+/// Nobody has to set an option for these, so no option tells whether they are in use.
+const LACKING_IN_0_2: &str = "All else that the changelog of 0.3.0 lists as added ends, too. That includes node ports and masquerading at \
+    VPN devices, multipath routes, rules by source, node ports at loopback and floating addresses, the replacement of an egress \
+    gateway that dies, podman and ctr, and the Multi-Cluster Services API on Kubernetes";
 
 /// An agent as it is set up.
 struct Agent {
@@ -85,12 +92,14 @@ pub(super) fn losses(options: &Options, present: Defaults, target: Defaults) -> 
 
     let mut losses = Vec::new();
     losses.extend(of_devices(&before, &after));
+    losses.extend(of_devices_without_ethernet(&before, &after));
     losses.extend(of_features(&before, &after));
     losses.extend(of_rules(&before, &after));
     losses.extend(NewDefault::ALL.into_iter().filter_map(|default| of_default(default, &before, &after)));
     if target == Defaults::V0_2 {
         losses.push(Loss::of_security(FAULTS_IN_0_2));
         losses.push(Loss::other(FLOWS_IN_0_2));
+        losses.push(Loss::other(LACKING_IN_0_2));
     }
     losses
 }
@@ -113,6 +122,12 @@ fn of_devices(before: &Agent, after: &Agent) -> Option<Loss> {
         return Some(Loss::of_security(format!("The host firewall opens at further devices: {FEWER_DEVICES}")));
     }
     changes::matters(NewDefault::AllDevices, &before.options).then(|| Loss::other(FEWER_DEVICES))
+}
+
+fn of_devices_without_ethernet(before: &Agent, after: &Agent) -> Option<Loss> {
+    let may_serve_them = before.serves_all_devices() || !before.options.get("devices").is_empty();
+    let opens = may_serve_them && before.options.is_on("enable-host-firewall") && after.defaults == Defaults::V0_2;
+    opens.then(|| Loss::of_security(ONLY_ETHERNET))
 }
 
 fn of_features(before: &Agent, after: &Agent) -> Vec<Loss> {
@@ -216,11 +231,14 @@ mod tests {
     #[test]
     fn the_firewall_is_said_to_open_wherever_it_covers_all_devices() {
         let is_said =
-            |present, more| told(present, &format!("enable-host-firewall {more}")).0.contains("host firewall opens");
+            |present, more| told(present, &format!("enable-host-firewall {more}")).0.contains("opens at further");
         assert!(is_said(Defaults::V0_2, "enable-wireguard"));
         assert!(is_said(Defaults::V0_3, ""));
         assert!(!is_said(Defaults::V0_2, ""));
         assert!(!is_said(Defaults::V0_3, "devices=eth0"));
+        // Regression: to name the device of a VPN ended the warning, and 0.2.0 left it open.
+        assert!(told(Defaults::V0_2, "enable-host-firewall devices=eth0,tun0").0.contains("without Ethernet"));
+        assert!(!told(Defaults::V0_3, "devices=eth0,tun0").0.contains("without Ethernet"));
     }
 
     #[test]
