@@ -44,7 +44,7 @@ pub(crate) fn frontends(endpoints: &Snapshot<Endpoint>, here: &Location) -> BTre
 /// Only the node's own addresses count. With others, a pod could intercept the connections of its neighbours.
 fn addresses(pod: &Endpoint, port: &HostPort, here: &Location) -> impl Iterator<Item = (L3n4Addr, L3n4Addr)> {
     // Like the plugin portmap, serve any loopback address that is named.
-    let named_loopback = port.ip.filter(|ip| ip.is_loopback() && !LOOPBACK.contains(ip));
+    let named_loopback = port.ip.filter(|ip| ip.is_loopback() && !LOOPBACK.contains(ip) && here.serves_loopback());
     here.port_addresses().into_iter().chain(named_loopback).filter_map(|ip| {
         let is_meant =
             port.ip.is_none_or(|named| named == ip || (named.is_unspecified() && named.is_ipv4() == ip.is_ipv4()));

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{AddressKind, Backend, Balancing, ClusterName, Defaults, NodeName, Prefix, Source};
+use model::{AddressKind, Backend, Balancing, ClusterName, Defaults, NewDefault, NodeName, Prefix, Source};
 use statedb::Reader;
 use tables::NodeRow;
 use tokio::sync::watch;
@@ -97,7 +97,13 @@ impl Location {
         let is_meant =
             |ip: &IpAddr| self.port_ranges.is_empty() || self.port_ranges.iter().any(|range| range.contains(*ip));
         let further = self.floating_ips.iter().filter(|ip| !self.ips.contains(ip));
-        self.ips.iter().chain(further).copied().filter(is_meant).chain(LOOPBACK).collect()
+        let loopback = LOOPBACK.into_iter().filter(|_| self.serves_loopback());
+        self.ips.iter().chain(further).copied().filter(is_meant).chain(loopback).collect()
+    }
+
+    /// Under 0.2.0 the node's own programs may have those ports there. It had no host ports beside kube-proxy.
+    pub(crate) fn serves_loopback(&self) -> bool {
+        self.defaults.have(NewDefault::AllDevices) || (self.serves_host_ports && !self.serves_outside)
     }
 
     /// Whether a backend runs on this node. Only EndpointSlices name the node, and another cluster may use the same names.

@@ -14,6 +14,7 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["198.51.100.0/24"]});
     let service = cluster.service(false, "app=far", &spec)?;
     let further: SocketAddr = ([192, 168, 240, 66], service.node_port).into();
+    let loopback: SocketAddr = ([127, 0, 0, 1], service.node_port).into();
     cluster.nodes[0].run(&format!("ip address add {} dev eth0", further.ip()))?;
     let other_node = cluster.nodes[1].at(false, PORT);
     let masqueraded = cluster.client.connect(other_node)?;
@@ -27,6 +28,7 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     client.connect(service.balancer).context("source ranges are for clients outside")?;
     outside.is_dropped(service.balancer, Reason::SourceRange)?;
     outside.is_refused(further).context("only the node's own address has node ports")?;
+    cluster.nodes[0].is_refused(loopback).context("that port is left to the node's own programs")?;
     client.exchange(service.cluster_ip)?;
     let flows = cluster.mesh.node("east-1")?.api("/v1/map/ct4")?.to_string();
     ensure!(flows.contains("UDP"), "{flows}");
@@ -36,6 +38,7 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     plain.echo().context("a connection from before the new defaults")?;
     cluster.client.is_dropped(service.balancer, Reason::SourceRange)?;
     cluster.outside.connect(further)?;
+    cluster.nodes[0].connect(loopback)?;
     cluster.nodes[0].run(&format!("ip address del {}/32 dev eth0", further.ip())).map(drop)
 }
 

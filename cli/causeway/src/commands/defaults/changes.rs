@@ -85,8 +85,8 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
 pub(crate) fn text(default: NewDefault) -> &'static str {
     match default {
         NewDefault::AllDevices => {
-            "Node ports and host ports answer at every address of a node. Masquerading and the host firewall apply at every \
-             device that faces a network. --nodeport-addresses and --devices narrow that down"
+            "Node ports and host ports answer at every address of a node, and take their numbers from its own programs at 127.0.0.1. \
+             Masquerading and the host firewall apply at every device that faces a network. --nodeport-addresses and --devices narrow that down"
         }
         NewDefault::SymmetricWaysToNodes => {
             "Pods reach the addresses of other nodes masqueraded, or else through the tunnel. With masquerading those nodes see \
