@@ -130,9 +130,9 @@ fn refusals_change_nothing(host: &Host, command: &str) -> Result<()> {
     let before = Settings::read(host)?.lines;
     refuses(host, command, "Hubble records no flows")?;
     // As if the agent had the option from its unit, where the command cannot turn it off.
-    host.run("sed -i 's/^enable-hubble/#&/' /etc/causeway/*.yaml")?;
+    host.run("sed -i 's/^enable-hubble/#hidden &/' /etc/causeway/*.yaml")?;
     refuses(host, &format!("{command} --force"), "runs with enable-hubble")?;
-    host.run("sed -i 's/^#enable-hubble/enable-hubble/' /etc/causeway/*.yaml")?;
+    host.run("sed -i 's/^#hidden //' /etc/causeway/*.yaml")?;
     ensure!(Settings::read(host)?.lines == before, "a refusal has changed files");
     Ok(())
 }
