@@ -71,8 +71,8 @@ impl Hooks {
         ] {
             self.put(Place { interface: interface.to_owned(), ifindex, hook }, program)?;
         }
-        let (interface, ifindex) = (self.config.tunnel_device().to_owned(), self.devices.vxlan);
-        let place = Place { interface, ifindex, hook: Hook::Egress };
+        let interface = self.config.tunnel_device().to_owned();
+        let place = Place { interface, ifindex: self.devices.vxlan, hook: Hook::Egress };
         match &self.programs.overlay_out {
             Some(program) => self.put(place, program),
             None => {
