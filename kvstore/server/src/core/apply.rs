@@ -63,6 +63,7 @@ impl Core {
             return;
         }
         self.counts.leader_changes += u64::from(leader != 0);
+        self.member_calls.led_since = Some(now);
         self.proposals.end_term();
         self.cancel_transfers();
         self.stop_counting_leases();

@@ -38,6 +38,8 @@ pub(super) struct MemberCalls {
     is_published: bool,
     /// When this member, which was removed, stops. Until then its last answers and messages leave.
     stops_at: Option<Instant>,
+    /// When the leader or the term last changed.
+    pub(super) led_since: Option<Instant>,
 }
 
 // === impl Core ===
@@ -82,6 +84,11 @@ impl Core {
                 Ok(true) => self.proposals.changes.push_front((from, data)),
                 Ok(false) if change.changes_quorum() => self.consensus.append_change(&change, data),
                 Ok(false) => self.accept_own(data),
+                // A member that has just joined or started may lead before it has heard of all that are alive.
+                Err(Failure::Unhealthy | Failure::NotEnoughStarted) if self.is_new_leader(now) => {
+                    self.proposals.changes.push_front((from, data));
+                    return;
+                }
                 Err(failure) => {
                     let refusal = Refusal { id: entry.id, reason: failure.to_string() };
                     if from == self.state.member {
@@ -170,6 +177,10 @@ impl Core {
             let entry = (Kind::Member, 0, change.encode_to_vec().into());
             self.member_calls.publishing = Some(self.submit_own(now, entry, Write::Member(Box::new(change))));
         }
+    }
+
+    fn is_new_leader(&self, now: Instant) -> bool {
+        self.member_calls.led_since.is_some_and(|since| now < since + self.options.election())
     }
 
     fn own_row(&self) -> Member {

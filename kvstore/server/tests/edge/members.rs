@@ -109,6 +109,29 @@ async fn one_member_grows_to_three_and_is_removed() {
     refused(last.member_promote(other).await, "can only promote a learner");
 }
 
+/// The next leader refused it as `unhealthy cluster`, because it had not heard of the third member yet.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_leader_is_removed_by_a_member_that_has_just_started() {
+    let mut cluster = Cluster::found(3, |_, config| config.replication.election_timeout = Duration::from_secs(5));
+    let leader = cluster.leader().await;
+    let (next, late) = ((leader + 1) % 3, (leader + 2) % 3);
+    let id = cluster.id(leader).await;
+    cluster.client(late).await.put("k", "1", None).await.unwrap();
+    cluster.kill(late);
+    cluster.kill(next);
+    cluster.start(next).unwrap();
+    let mut client = cluster.client(next).await;
+    client.put("k", "2", None).await.unwrap();
+
+    let comes_late = async {
+        eventually("the next one leads", async || (cluster.leader().await == next).then_some(())).await;
+        tokio::time::sleep(Duration::from_millis(200)).await;
+        cluster.start(late).unwrap();
+    };
+    let (removed, ()) = tokio::join!(client.member_remove(id), comes_late);
+    assert_eq!(removed.unwrap().members().len(), 2);
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_new_member_shows_no_empty_store() {
     let mut cluster = Cluster::found(1, |_, _| {});
