@@ -153,8 +153,7 @@ fn report<'a>(results: impl Iterator<Item = (&'a Case, Result<()>)>) {
         files += 1;
         rows.insert(case.name.split('/').next().unwrap_or_default());
         if let Err(error) = result {
-            println!("FAILED {}: {error:#}", case.name);
-            failed.push(case.name.clone());
+            failed.push(format!("{}: {error:#}", case.name));
         }
     }
     println!("bad inputs: {} rows, {files} files, {} failed", rows.len(), failed.len());

@@ -114,12 +114,12 @@ impl Program {
         }
         let _held = case.holds.as_ref().map(|at| self.hold(at)).transpose()?;
         let background = case.background.as_ref().map(|words| self.background(words)).transpose()?;
-        let before = self.traces()?;
+        let before = self.traces(case)?;
         let started = Instant::now();
         let (code, text) = self.run(case)?;
         let took = started.elapsed();
         let result = check_text(case, code, &text);
-        let after = self.traces();
+        let after = self.traces(case);
         if let Some(background) = background {
             drop(background);
             self.clean_up()?;
@@ -131,11 +131,14 @@ impl Program {
     }
 
     /// Lists files, links and pins. A program that rejects its input must not add any.
-    fn traces(&self) -> Result<BTreeSet<String>> {
+    fn traces(&self, case: &Case) -> Result<BTreeSet<String>> {
         let mut found = BTreeSet::new();
         list(&self.folder, &mut found);
-        // A background agent saves a snapshot when it has read its whole store.
-        found.retain(|path| !path.contains("/lib/snapshots"));
+        if case.background.is_some() {
+            // The agent fills this folder at its own pace. What it keeps of pods is in the other one.
+            let of_agent = self.folder.join("lib");
+            found.retain(|path| !Path::new(path).starts_with(&of_agent));
+        }
         if self.bpf_root.exists() {
             found.insert(format!("pins at {}", self.bpf_root.display()));
         }
