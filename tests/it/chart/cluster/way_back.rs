@@ -9,6 +9,7 @@ use super::{APPS, CORE, Cluster, NODES};
 use crate::chart::{MESH, Objects, last_step};
 
 const RELEASES: [(&str, &str); 2] = [("4dcf82e", "0.2.0"), ("1741278b", "0.3.0")];
+const MESH_METRICS: &str = "clustermesh.apiserver.metrics.enabled=true";
 
 /// Regression: nothing was said to be lost, and the rollback made the retired authority valid again.
 pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Result<()> {
@@ -19,7 +20,7 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
         let older = chart_of(commit)?;
         remove_all(cluster)?;
         api.helm(&["install", "causeway", &older, "--set", MESH])?;
-        api.helm(&["upgrade", "causeway", CHART, "--reset-then-reuse-values"])?;
+        api.helm(&["upgrade", "causeway", CHART, "--reset-then-reuse-values", "--set", MESH_METRICS])?;
         admin.causeway("certificates rotate --context east")?;
         let said = admin.causeway("certificates rotate --finish --force --context east")?;
         ensure!(said.contains("do not roll back"), "{said}");
@@ -35,6 +36,8 @@ pub(super) fn a_retired_authority_does_not_come_back(cluster: &Cluster) -> Resul
             !api.helm(&["get", "values", "causeway"])?.contains("defaultsOf: 0"),
             "it would outlast other upgrades"
         );
+        let options = api.get(&format!("{CORE}/configmaps/causeway-config"))?;
+        ensure!(options["data"]["proxy-prometheus-port"] != "9964", "{release}: Envoy takes the port of kvstoremesh");
         for secret in ["cilium-ca", "clustermesh-apiserver-server-cert"] {
             ensure!(authority_of(cluster, secret)? == trusted, "{release}: {secret} has another authority");
         }

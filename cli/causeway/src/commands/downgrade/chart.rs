@@ -19,6 +19,8 @@ use crate::commands::defaults::changes::{self, Options};
 const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
     remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels wait until then";
 
+const ENVOYS_USUAL_PORT: &str = "9964";
+
 /// A Secret of each group of certificates, and the value with its method.
 const METHODS: [(&str, &str); 3] = [
     ("causeway-store-client-cert", "store.tls.method"),
@@ -53,6 +55,8 @@ impl Plan {
         };
         if target == Defaults::V0_2 {
             keep_pod_ranges(&installed.options, &mut values);
+        } else {
+            keep_envoys_port(&installed.options, &mut values);
         }
         losses.extend(other_defaults(installed.defaults, target, &values)?);
         values["defaultsOf"] = json!(target.to_string());
@@ -168,6 +172,14 @@ fn keep_pod_ranges(options: &Options, values: &mut Value) {
         if !ranges.is_empty() && ranges != derived {
             values::set(values, path, ranges.split(',').collect());
         }
+    }
+}
+
+/// Today's chart moves Envoy's metrics away from a port of the clustermesh API server. With that of 0.3.0, that pod would find no node.
+fn keep_envoys_port(options: &Options, values: &mut Value) {
+    let port = options.get("proxy-prometheus-port");
+    if !["", "0", ENVOYS_USUAL_PORT].contains(&port) {
+        values::set(values, "envoy.prometheus.port", json!(port));
     }
 }
 
