@@ -38,6 +38,8 @@ pub(crate) struct Shared {
     pub(crate) config: api::Config,
     /// The agent's options by name.
     pub(crate) options: std::collections::BTreeMap<String, String>,
+    /// Where those that are set come from.
+    pub(crate) origins: std::collections::BTreeMap<String, String>,
     pub(crate) defaults: model::Defaults,
     pub(crate) policy: policy::Options,
     /// The node, if policies protect it.
@@ -92,6 +94,7 @@ pub(crate) async fn serve(listener: tokio::net::UnixListener, shared: Arc<Shared
         .route(paths::HEALTHZ, get(state::healthz))
         .route(paths::CONFIG, get(state::config))
         .route(paths::OPTIONS, get(state::options))
+        .route(paths::ORIGINS, get(state::origins))
         .route(paths::STATEDB, get(state::tables))
         .route(&by(paths::STATEDB, "table"), get(state::table))
         .route(&format!("{}/{{table}}/{}", paths::STATEDB, paths::REALIZED), get(realized::wait))

@@ -244,6 +244,9 @@ pub struct Args {
     /// All of these by name, for who asks the agent
     #[arg(skip)]
     pub shown: BTreeMap<String, String>,
+    /// Where each of those that are set comes from
+    #[arg(skip)]
+    pub origins: BTreeMap<String, String>,
     /// The options of Cilium that were given and have no effect
     #[arg(skip)]
     pub ignored: Vec<String>,

@@ -1,4 +1,4 @@
-//! Serves `/healthz`, `/config`, `/config/options` and `/statedb`.
+//! Serves `/healthz`, `/config`, `/config/options`, `/config/origins` and `/statedb`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -24,6 +24,10 @@ pub(super) async fn config(State(shared): State<Arc<Shared>>) -> Json<api::Confi
 
 pub(super) async fn options(State(shared): State<Arc<Shared>>) -> Json<BTreeMap<String, String>> {
     Json(shared.options.clone())
+}
+
+pub(super) async fn origins(State(shared): State<Arc<Shared>>) -> Json<BTreeMap<String, String>> {
+    Json(shared.origins.clone())
 }
 
 pub(super) async fn tables(State(shared): State<Arc<Shared>>) -> Json<Vec<api::Table>> {

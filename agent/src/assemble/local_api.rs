@@ -61,6 +61,7 @@ pub(super) fn serve(base: Base<'_>, parts: Parts, netlink: Netlink) -> Result<()
     let shared = Arc::new(Shared {
         config: cni_config(args, &kernel.config, kernel.congestion_control, service_dns::start(tasks, args, tables)?),
         options: args.by_name()?,
+        origins: args.origins.clone(),
         defaults: args.defaults(),
         policy: controllers::policy_options(args),
         host: args.enable_host_firewall.then(|| controllers::host(own, tables)),

@@ -182,6 +182,12 @@ pub fn main_with(given: Vec<std::ffi::OsString>, before_start: &dyn Fn() -> anyh
     };
     if let Command::Agent(agent) = &mut args.command {
         agent.ignored = ignored;
+        // What the other sources set has become arguments, too.
+        for (name, origin) in &mut agent.origins {
+            if let Some(source) = origins.get(name) {
+                origin.clone_from(source);
+            }
+        }
     }
     if let Err(error) = before_start() {
         return failed(&error);
@@ -207,17 +213,22 @@ fn parse(arguments: &[std::ffi::OsString]) -> Result<Args, clap::Error> {
     let mut command = Args::command();
     let mut matches = command.try_get_matches_from_mut(arguments)?;
     let mut shown = std::collections::BTreeMap::new();
+    let mut origins = std::collections::BTreeMap::new();
     if let (Some(("agent", given)), Some(agent)) = (matches.subcommand(), command.find_subcommand("agent")) {
         for arg in agent.get_arguments() {
             let Some(name) = arg.get_long().filter(|name| !["help", "version"].contains(name)) else { continue };
             let values = given.try_get_raw(arg.get_id().as_str()).ok().flatten();
             let values = values.into_iter().flatten().map(|value| value.to_string_lossy());
             shown.insert(name.to_owned(), values.collect::<Vec<_>>().join(","));
+            if given.value_source(arg.get_id().as_str()) == Some(clap::parser::ValueSource::CommandLine) {
+                origins.insert(name.to_owned(), "the command line".to_owned());
+            }
         }
     }
     let mut args = Args::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))?;
     if let Command::Agent(agent) = &mut args.command {
         agent.shown = shown;
+        agent.origins = origins;
     }
     Ok(args)
 }

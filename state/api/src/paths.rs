@@ -8,6 +8,8 @@ pub const HEALTHZ: &str = "/v1/healthz";
 pub const CONFIG: &str = "/v1/config";
 /// `GET`: the options of the running agent, by name.
 pub const OPTIONS: &str = "/v1/config/options";
+/// `GET`: for each option that is set, where: `FILE:LINE`, a file of `--config-dir`, `$VARIABLE`, or `the command line`.
+pub const ORIGINS: &str = "/v1/config/origins";
 /// `GET`: [`crate::IpamUse`]. `POST ?owner=`: [`crate::IpamResponse`]. `DELETE /{ip}`.
 pub const IPAM: &str = "/v1/ipam";
 /// `GET`: a list of [`crate::Endpoint`]. With `/{id}`: `GET`, `PUT` of [`crate::EndpointChangeRequest`], `DELETE`.
