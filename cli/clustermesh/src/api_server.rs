@@ -139,7 +139,7 @@ pub fn stop_serving(layout: &Layout) -> Result<bool> {
     // Last, so that an interrupted run can be repeated.
     match options::remove(&text) {
         rest if rest.is_empty() => files::remove(&path)?,
-        rest => files::write(&path, &rest, files::PUBLIC)?,
+        rest => files::write_options(&path, &rest)?,
     }
     Ok(true)
 }

@@ -7,11 +7,10 @@
 //! Files are edited, not written anew, so that what their owner has added stays.
 
 use std::net::{IpAddr, Ipv4Addr};
-use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::time::Duration;
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Result, bail};
 use kvstore::{Backend, Etcd, EtcdConfig};
 use netlink::Netlink;
 
@@ -80,6 +79,5 @@ async fn answers(config: &EtcdConfig) -> bool {
 
 fn replace(path: &Path, old: &str, new: &str) -> Result<()> {
     let Some(text) = files::read(path)?.filter(|text| text.contains(old)) else { return Ok(()) };
-    let mode = path.metadata().with_context(|| format!("look at {}", path.display()))?.permissions().mode();
-    files::write(path, &text.replace(old, new), mode & 0o777)
+    files::write_options(path, &text.replace(old, new))
 }

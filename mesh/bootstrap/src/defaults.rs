@@ -26,7 +26,8 @@ pub fn lib_dir(layout: &Layout) -> Result<PathBuf> {
 pub fn remembered_defaults(layout: &Layout) -> Result<Defaults> {
     let file = lib_dir(layout)?.join(Defaults::FILE);
     let release = files::read(&file)?.map(|text| text.trim().parse::<Release>()).transpose();
-    Ok(release.with_context(|| format!("understand {}", file.display()))?.map_or(Defaults::NEWEST, Defaults::nearest))
+    let advice = || format!("write the release whose defaults apply into {}, such as 0.3.0", file.display());
+    Ok(release.with_context(advice)?.map_or(Defaults::NEWEST, Defaults::nearest))
 }
 
 /// Gives the agent these defaults from its next start on.

@@ -2,7 +2,7 @@
 
 use std::fs::{self, DirBuilder};
 use std::io::{ErrorKind, Read};
-use std::os::unix::fs::DirBuilderExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, chown};
 use std::path::Path;
 
 use anyhow::{Context, Result, ensure};
@@ -18,6 +18,19 @@ const MAX_BYTES: u64 = 1 << 20;
 /// When it cannot be written.
 pub fn write(path: &Path, text: &str, mode: u32) -> Result<()> {
     atomic_file::write(path, text, mode).with_context(|| format!("write {}", path.display()))
+}
+
+/// Replaces a file that the host's owner may manage too. A link stays a link, and the file keeps its owner, group and mode.
+///
+/// # Errors
+///
+/// When it cannot be written.
+pub fn write_options(path: &Path, text: &str) -> Result<()> {
+    let Ok(before) = path.metadata() else { return write(path, text, PUBLIC) };
+    let target = path.canonicalize().with_context(|| format!("follow {}", path.display()))?;
+    write(&target, text, before.mode() & 0o777)?;
+    let kept = chown(&target, Some(before.uid()), Some(before.gid()));
+    kept.with_context(|| format!("give {} its owner back", target.display()))
 }
 
 /// Writes a file unless it exists. Returns whether it was written.
@@ -78,6 +91,22 @@ mod tests {
     use std::os::unix::fs::PermissionsExt;
 
     use super::*;
+
+    #[test]
+    fn options_are_written_through_a_link_and_keep_their_mode() {
+        let folder = tempfile::tempdir().unwrap();
+        let [link, managed] = ["cluster.yaml", "managed.yaml"].map(|name| folder.path().join(name));
+        write(&managed, "a: 1", 0o640).unwrap();
+        // Only root may give a file away.
+        chown(&managed, None, Some(4)).ok();
+        let group = managed.metadata().unwrap().gid();
+        std::os::unix::fs::symlink(&managed, &link).unwrap();
+        write_options(&link, "a: 2").unwrap();
+        assert!(link.is_symlink());
+        assert_eq!(read(&managed).unwrap().unwrap(), "a: 2");
+        let after = managed.metadata().unwrap();
+        assert_eq!((after.mode() & 0o777, after.gid()), (0o640, group));
+    }
 
     #[test]
     fn a_key_is_private_and_nothing_is_left_beside_it() {

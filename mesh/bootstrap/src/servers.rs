@@ -84,11 +84,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
         let named = with_name(&options, node.as_str());
-        files::write(
-            &layout.store(),
-            &(named + &config_files::store_peers(&peer_url(address), &[], layout)),
-            files::PUBLIC,
-        )?;
+        files::write_options(&layout.store(), &(named + &config_files::store_peers(&peer_url(address), &[], layout)))?;
     }
     Ok((token, lacks_peers))
 }
@@ -116,7 +112,7 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     let has_pool = options_of(layout, "operator")?.contains_key(POOL);
     if let Some(pool) = kit.pool.as_ref().filter(|_| !has_pool) {
         let options = files::read(&layout.cluster())?.unwrap_or_default();
-        files::write(&layout.cluster(), &format!("{options}{POOL}: {}\n", serde_json::json!(pool)), files::PUBLIC)?;
+        files::write_options(&layout.cluster(), &format!("{options}{POOL}: {}\n", serde_json::json!(pool)))?;
     }
     if layout.has_own_etcd() {
         return Ok(());

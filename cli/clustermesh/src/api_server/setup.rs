@@ -43,7 +43,7 @@ pub(super) fn complete(layout: &Layout) -> Result<bool> {
     let path = layout.process(PROCESS);
     let completed =
         options::complete(&files::read(&path)?.unwrap_or_default(), PKI_DIR, &layout.pki().display().to_string());
-    completed.as_ref().map(|text| files::write(&path, text, files::PUBLIC)).transpose()?;
+    completed.as_ref().map(|text| files::write_options(&path, text)).transpose()?;
     Ok(completed.is_some())
 }
 
@@ -74,5 +74,5 @@ pub(in super::super) fn write(layout: &Layout, cluster: &str, address: IpAddr) -
         files::write(&certificate, &made.certificate, files::PUBLIC)?;
     }
     files::write(users, &Users::default().text()?, files::PUBLIC)?;
-    files::write(&path, &text, files::PUBLIC)
+    files::write_options(&path, &text)
 }
