@@ -7,6 +7,7 @@ mod host;
 mod losses;
 mod marked_lines;
 mod options_file;
+mod running_agent;
 mod store;
 mod store_files;
 mod undo;

@@ -1,5 +1,6 @@
 //! Code that the commands for plain hosts share: the paths of the host's files, and waiting for its agent.
 
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
@@ -106,6 +107,10 @@ impl Host {
 
     pub(crate) async fn options_of_agent(&self) -> Result<Options> {
         self.socket.get(paths::OPTIONS).await
+    }
+
+    pub(crate) async fn origins_of_options(&self) -> Result<BTreeMap<String, String>> {
+        self.socket.get(paths::ORIGINS).await
     }
 
     /// Whether the agent answers, and has nothing left to wait for.

@@ -104,12 +104,6 @@ pub(super) fn losses(options: &Options, present: Defaults, target: Defaults) -> 
     losses
 }
 
-/// The options of features that are in use, and that `target` lacks.
-pub(super) fn lacking_features(options: &Options, target: Defaults) -> impl Iterator<Item = &'static str> {
-    let all = FEATURES.iter().map(|feature| feature.option).chain([AUTHENTICATION]);
-    all.filter(move |name| asks_for_something(options.get(name)) && !is_taken(target, name, options.get(name)))
-}
-
 fn asks_for_something(value: &str) -> bool {
     !["", "disabled", "vxlan"].contains(&value) && runtime::truth(value) != Some(false)
 }

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use api::paths;
 use bootstrap::Layout;
 use cli_support::output::print;
@@ -12,12 +12,15 @@ use serde_json::json;
 use super::losses::Loss;
 use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
+use super::running_agent::RunningAgent;
 use super::store_files::StoreOptions;
 use super::{agents, applied, store, store_files};
 use crate::commands::defaults::changes::Options;
 use crate::commands::host::Host;
 
 const NO_JOINS: &str = "No host can join, because the join server of 0.2.0 knows no etcd of yours";
+const UNIT_UNCHECKED: &str = "The agent does not answer, so this list lacks what its command line or its environment turns on. If \
+    that is encryption, pods lose their way to other hosts under 0.2.0";
 const HOW_TO_UNDO: &str =
     "After the next upgrade, `causeway prepare-downgrade --undo` brings options and defaults back";
 
@@ -45,8 +48,13 @@ impl Plan {
         let read = |path: std::path::PathBuf| OptionsFile::read(&path, target);
         let files: Vec<_> = options_file::paths(&layout).into_iter().map(read).collect::<Result<_>>()?;
         let present = bootstrap::remembered_defaults(&layout)?;
-        let options = options_in_force(host, target).await?;
+        let agent = RunningAgent::ask(host).await;
+        let is_unchecked = agent.is_none() && target == Defaults::V0_2;
+        let agent = agent.unwrap_or_default();
+        agent.check_unit(target, &layout).context("nothing is changed")?;
+        let options = options_in_force(host, &agent).await?;
         let mut losses = agents::losses(&options, present, target);
+        losses.extend(is_unchecked.then(|| Loss::of_security(UNIT_UNCHECKED)));
         losses.extend(files.iter().filter_map(OptionsFile::loss));
         let has_other_defaults = present != target;
         let mut plan =
@@ -96,7 +104,12 @@ impl Plan {
         if self.target == Defaults::V0_2 {
             tokio::task::block_in_place(|| bootstrap::disable("causeway-hubble-relay"))?;
         }
-        if self.has_other_defaults || files().any(MarkedFile::has_changed) {
+        let is_unfinished = match RunningAgent::ask(host).await {
+            Some(agent) => !agent.is_prepared(self.target),
+            // An earlier run has changed the files, and nothing shows that the agent has started since.
+            None => files().any(MarkedFile::has_marks),
+        };
+        if is_unfinished || self.has_other_defaults || files().any(MarkedFile::has_changed) {
             self.restart_agent(host).await?;
             print(&format!("{HOW_TO_UNDO}.\n"))?;
         }
@@ -106,38 +119,29 @@ impl Plan {
     /// The agent removes from the kernel what it no longer uses. The older one would not know of it.
     async fn restart_agent(&self, host: &Host) -> Result<()> {
         tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent"]))?;
-        print("Waiting for the agent. If you have stopped it, start it now.\n")?;
+        print("Waiting for the agent. If it is stopped, or systemd does not run it, start it anew now.\n")?;
         let deadline = Instant::now() + host.wait;
-        while !host.has_started().await {
+        loop {
+            if let Some(agent) = RunningAgent::ask(host).await {
+                agent.check_unit(self.target, &host.layout()).context("this host is not prepared")?;
+                if agent.is_prepared(self.target) && host.has_started().await {
+                    return Ok(());
+                }
+            }
             ensure!(
                 Instant::now() < deadline,
-                "the files are prepared, but the agent has not started: its log says why. It must start once before you install {}, to clean up",
+                "the files are changed, but the agent has not started with them: its log says why. It must do so once before you install \
+                 {}, to clean up",
                 self.target
             );
             tokio::time::sleep(POLL).await;
         }
-        Ok(())
     }
 }
 
 /// Those of the files, and those that the running agent has from its command line or its environment.
-async fn options_in_force(host: &Host, target: Defaults) -> Result<Options> {
-    let layout = host.layout();
-    let of_files = Options(bootstrap::options_of(&layout, "agent")?);
-    let mut options = host.options_of_agent().await.unwrap_or_default();
-    // It shows the devices that it has found as if they were given.
-    options.0.remove("devices");
-    let elsewhere: Vec<_> =
-        agents::lacking_features(&options, target).filter(|name| !of_files.0.contains_key(*name)).collect();
-    ensure!(
-        elsewhere.is_empty(),
-        "nothing is changed: the agent runs with {}, which {target} lacks and no file in {} sets. Move that from its command line or \
-         environment to {}, and restart it",
-        elsewhere.join(", "),
-        layout.config.display(),
-        layout.process("agent").display()
-    );
-    options.0.extend(of_files.0);
+async fn options_in_force(host: &Host, agent: &RunningAgent) -> Result<Options> {
+    let mut options = agent.options_with(bootstrap::options_of(&host.layout(), "agent")?);
     let has_envoy = has_envoy(host, &options).await;
     options.0.insert(agents::ENVOY.to_owned(), has_envoy.to_string());
     Ok(options)

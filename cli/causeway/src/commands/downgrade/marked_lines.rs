@@ -1,7 +1,6 @@
 //! Turns keys of a YAML file into marked comments, and back. The owner's other lines stay as they are, also those written in between.
 
 use std::collections::BTreeSet;
-use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, ensure};
@@ -42,11 +41,15 @@ impl MarkedFile {
         !self.text.lines().eq(self.read.lines())
     }
 
+    pub(super) fn has_marks(&self) -> bool {
+        self.lines().any(|line| line.is_off || line.text.ends_with(ADDED))
+    }
+
     pub(super) fn values(&self) -> Result<Map<String, Value>> {
         if !self.text.lines().any(has_content) {
             return Ok(Map::new());
         }
-        serde_saphyr::from_str(&self.text).with_context(|| format!("understand {}", self.path.display()))
+        runtime::yaml::from_str(&self.text).with_context(|| format!("understand {}", self.path.display()))
     }
 
     /// Returns the keys that it has found. What an earlier run has marked of them becomes an ordinary comment.
@@ -107,8 +110,7 @@ impl MarkedFile {
         if !self.has_changed() {
             return Ok(());
         }
-        let mode = std::fs::metadata(&self.path).map_or(files::PUBLIC, |file| file.permissions().mode() & 0o777);
-        files::write(&self.path, &self.text, mode)
+        files::write_options(&self.path, &self.text)
     }
 
     fn append(&mut self, mark: &str, line: &str) {
