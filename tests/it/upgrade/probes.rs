@@ -199,6 +199,8 @@ impl Probe {
     }
 
     fn add(&self, what: What, why: String) {
+        // To compare it with the agents' logs.
+        let why = format!("{why}, noticed at {:.3}", jiff::Timestamp::now());
         self.faults.lock().push(Fault { path: self.path.name.clone(), kind: self.path.kind, what, why });
     }
 }

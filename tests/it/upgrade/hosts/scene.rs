@@ -1,6 +1,6 @@
 //! Two meshed clusters of plain hosts with an earlier release, the hosts around them, and traffic on every path.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -20,6 +20,11 @@ const BIRD: &str = "router id 192.168.50.53; protocol device {}
     protocol bgp { local as 65000; neighbor 192.168.50.31 as 65001; passive on; graceful restart on; bfd on;
         error wait time 1, 10; ipv4 { import all; export none; }; }";
 
+const FRONTENDS: &str = "causeway service list | awk '/^[0-9]/ { print $2, $3 }'";
+/// Without the DNS proxy's, whose port the kernel chooses at each start.
+const SOCKETS: &str = "ss --listening --tcp --udp --numeric --no-header \
+    'not ( sport ge :32768 and ( src 127.0.0.1 or src [::1] ) )' | awk '{ print $1, $5 }'";
+
 pub(crate) struct Scene {
     /// They end before the hosts do.
     pub(super) probes: Probes,
@@ -38,6 +43,8 @@ pub(super) struct Settings {
     pub(super) options: BTreeMap<String, String>,
     /// The lines of its files, without comments: a package replaces those of a file that nobody has changed.
     pub(super) lines: String,
+    /// Where the host answers: the addresses of Services, and the sockets that listen.
+    pub(super) addresses: BTreeSet<String>,
 }
 
 // === impl Scene ===
@@ -181,6 +188,10 @@ impl Settings {
         let options =
             host.run("curl --silent --unix-socket /var/run/causeway/causeway.sock http://agent/v1/config/options")?;
         let lines = host.run("find /etc/causeway -name '*.yaml' | sort | xargs grep -H '^[^#]'")?;
-        Ok(Self { options: serde_json::from_str(&options)?, lines })
+        let frontends = host.run(FRONTENDS)?;
+        let sockets = host.run(SOCKETS)?;
+        ensure!(frontends.contains("NodePort") && sockets.contains(":4240"), "{frontends}{sockets}");
+        let addresses = frontends.lines().chain(sockets.lines()).map(str::to_owned).collect();
+        Ok(Self { options: serde_json::from_str(&options)?, lines, addresses })
     }
 }

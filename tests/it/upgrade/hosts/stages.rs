@@ -18,6 +18,9 @@ const OPEN_IN_A_FILE: &str = "echo '{apiVersion: cilium.io/v2, kind: CiliumNetwo
 const CLOSE_LATE: &str =
     "causeway apply -f - <<<'{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: late},
     spec: {endpointSelector: {matchExpressions: [{key: app, operator: In, values: [late, later, last]}]}, ingress: [{}]}}'";
+const OWN_UNIT: &str = "/etc/systemd/system/causeway-agent.service";
+const HUBBLE_IN_THE_UNIT: &str =
+    "sed '/^ExecStart=/i Environment=CAUSEWAY_ENABLE_HUBBLE=true' /usr/lib/systemd/system/causeway-agent.service";
 /// The store's data moves to a disk of its own, and its old directory stays.
 const MOVE_STORE: &str = "systemctl stop causeway-store
     mkdir -p /srv/store; mount -t tmpfs -o mode=700 disk /srv/store; cp -a /var/lib/causeway-store/. /srv/store
@@ -57,6 +60,8 @@ pub(super) fn the_others_follow_and_no_setting_changes(scene: &Scene) -> Result<
         let changed: Vec<_> = before.options.iter().filter(|(key, then)| now.options.get(*key) != Some(then)).collect();
         ensure!(changed.is_empty(), "on {name}, these options have changed: {changed:?}");
         ensure!(now.lines == before.lines, "on {name}, files had\n{}\nand have\n{}", before.lines, now.lines);
+        let moved: Vec<_> = before.addresses.symmetric_difference(&now.addresses).collect();
+        ensure!(moved.is_empty(), "{name} answers at these addresses only before or only after: {moved:?}");
         ensure!(now.options["defaults-of"] == scene.release.version, "{name}: {}", now.options["defaults-of"]);
     }
     says(scene.hosts.host("a1")?, "causeway status", |printed| !printed.contains("nodes/behind"))
@@ -122,6 +127,8 @@ fn a_policy_that_the_agent_has_missed_is_kept(scene: &Scene) -> Result<()> {
         .host("a1")?
         .run(&CLOSE_LATE.replace("name: late", "name: missed").replace("[late, later, last]", "[missed]"))?;
     a4.run("causeway prepare-downgrade --unprepared; grep -R missed /etc/causeway/manifests")?;
+    // Nothing tells a second run whether the first has reached the agent.
+    refuses(a4, "causeway prepare-downgrade 0.2.0 --force --wait 1s", "has not started")?;
     a4.run("systemctl start causeway-agent")?;
     scene.is_ready("a4")
 }
@@ -129,10 +136,12 @@ fn a_policy_that_the_agent_has_missed_is_kept(scene: &Scene) -> Result<()> {
 fn refusals_change_nothing(host: &Host, command: &str) -> Result<()> {
     let before = Settings::read(host)?.lines;
     refuses(host, command, "Hubble records no flows")?;
-    // As if the agent had the option from its unit, where the command cannot turn it off.
-    host.run("sed -i 's/^enable-hubble/#hidden &/' /etc/causeway/*.yaml")?;
-    refuses(host, &format!("{command} --force"), "runs with enable-hubble")?;
-    host.run("sed -i 's/^#hidden //' /etc/causeway/*.yaml")?;
+    // The files have it too, but to turn it off there would not end it.
+    host.run(&format!("{HUBBLE_IN_THE_UNIT} >{OWN_UNIT}; systemctl restart causeway-agent"))?;
+    is_healthy(host)?;
+    refuses(host, &format!("{command} --force"), "runs with enable-hubble from $CAUSEWAY_ENABLE_HUBBLE")?;
+    host.run(&format!("rm {OWN_UNIT}; systemctl restart causeway-agent"))?;
+    is_healthy(host)?;
     ensure!(Settings::read(host)?.lines == before, "a refusal has changed files");
     Ok(())
 }
