@@ -2,16 +2,20 @@
 //!
 //! An object goes only when the store says that it was deleted. One that the store merely lacks stays in force with an alarm,
 //! also after a restart: its copy is on disk before it takes effect. To `files`, each object is a file of its own.
+//!
+//! If the copy cannot be written, the next start waits for the store, and the kernel keeps the policies that it has.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::time::{Duration, Instant};
 
-use serde_json::{Value, json};
+use serde_json::Value;
 use statedb::{Change, Changes, Reader};
 use tables::{Alarm, AppliedObject};
 
 use crate::api_server::WatchedKind;
+use crate::applied_copy::{AppliedCopy, State};
 use crate::excerpt::harmless;
 use crate::kinds::is_namespaced;
 use crate::last_valid::name_of;
@@ -23,6 +27,10 @@ use crate::{Document, Reading};
 const FILE: &str = "applied:";
 /// Objects that an alarm names.
 const MAX_NAMED: usize = 3;
+/// Between two attempts to save the copy.
+const RETRY: Duration = Duration::from_secs(5);
+/// How long a start waits for the store before it relies on the copy of an earlier release.
+const PATIENCE: Duration = Duration::from_secs(10);
 
 /// Where applied objects come from.
 pub struct Applied {
@@ -34,12 +42,29 @@ pub struct Applied {
 }
 
 pub(crate) struct AppliedFollower {
-    source: Applied,
+    rows: Reader<AppliedObject>,
+    copy: Option<AppliedCopy>,
+    wait: Wait,
+    unsaved: Option<Unsaved>,
     changes: Changes<AppliedObject>,
     objects: BTreeMap<Arc<str>, Value>,
     /// Objects that the store has not shown, or no longer has.
     missing: BTreeSet<Arc<str>>,
     is_listed: bool,
+}
+
+/// How long objects count as incomplete while the store has not been listed.
+#[derive(Clone, Copy, PartialEq)]
+enum Wait {
+    Over,
+    Until(Instant),
+    ForStore,
+}
+
+/// The copy lacks a change.
+struct Unsaved {
+    error: String,
+    retry_at: Instant,
 }
 
 /// Whether what stands as the name of an object's file means the store.
@@ -73,26 +98,33 @@ pub fn applied_form(object: &Value) -> Value {
 impl AppliedFollower {
     /// Starts with the objects of the copy.
     pub(crate) fn restore(source: Applied, sink: &mut ObjectSink, events: &mut Vec<ObjectEvent>) -> Self {
-        let text = source.copy.as_ref().and_then(|path| std::fs::read(path).ok());
-        let list = text.map(|text| serde_json::from_slice::<Value>(&text)).transpose();
-        let list = list.inspect_err(|error| tracing::error!(%error, "the copy of the applied objects is damaged"));
-        let items = list.iter().flatten().filter_map(|list| list["items"].as_array()).flatten();
-        let objects: BTreeMap<Arc<str>, Value> = items.map(|item| (applied_name(item).into(), item.clone())).collect();
+        let copy = source.copy.map(AppliedCopy::open);
+        let objects = copy.as_ref().map(AppliedCopy::read).unwrap_or_default();
         for (name, object) in &objects {
             read(sink, name, Ok(object), events);
         }
+        let wait = match copy.as_ref().map(AppliedCopy::state) {
+            _ if source.waits => Wait::ForStore,
+            Some(State::Behind) => Wait::ForStore,
+            Some(State::Unknown) => Wait::Until(runtime::now() + PATIENCE),
+            Some(State::Current) | None => Wait::Over,
+        };
         let missing = objects.keys().cloned().collect();
-        Self { changes: source.rows.changes(), source, objects, missing, is_listed: false }
+        let changes = source.rows.changes();
+        Self { rows: source.rows, copy, wait, unsaved: None, changes, objects, missing, is_listed: false }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
-        self.is_listed || !self.source.waits
+        self.is_listed || self.wait == Wait::Over
     }
 
     pub(crate) async fn changed(&mut self) {
+        let wait_ends = if let Wait::Until(end) = self.wait { Some(end) } else { None };
         tokio::select! {
             () = self.changes.wait() => {}
-            () = tables::own_store_listed(&self.source.rows), if !self.is_listed => {}
+            () = tables::own_store_listed(&self.rows), if !self.is_listed => {}
+            () = runtime::sleep_until(wait_ends) => self.wait = Wait::Over,
+            () = runtime::sleep_until(self.unsaved.as_ref().map(|unsaved| unsaved.retry_at)) => {}
         }
     }
 
@@ -123,18 +155,34 @@ impl AppliedFollower {
                 }
             }
         }
-        if has_changed {
-            self.save();
-        }
-        sink.report.applied(self.missing_alarm());
+        self.update_copy(has_changed);
+        sink.report.applied(self.missing_alarm().into_iter().chain(self.copy_alarm()));
     }
 
-    fn save(&self) {
-        let Some(path) = &self.source.copy else { return };
-        let list = json!({"apiVersion": "v1", "kind": "List", "items": self.objects.values().collect::<Vec<_>>()});
-        if let Err(error) = atomic_file::write(path, list.to_string(), atomic_file::PRIVATE) {
-            tracing::error!(path = %path.display(), %error, "cannot save the applied objects for the next start");
+    fn update_copy(&mut self, has_changed: bool) {
+        let Some(copy) = &mut self.copy else { return };
+        let now = runtime::now();
+        if has_changed || self.unsaved.as_ref().is_some_and(|unsaved| unsaved.retry_at <= now) {
+            let failure = copy.save(self.objects.values().collect()).err();
+            self.unsaved = failure.map(|error| Unsaved { error: error.to_string(), retry_at: now + RETRY });
         }
+        if self.is_listed && self.unsaved.is_none() {
+            copy.confirm();
+        }
+    }
+
+    /// Only a notice: all objects are in force, and a restart by a health check would mend nothing.
+    fn copy_alarm(&self) -> Option<Alarm> {
+        let file = self.copy.as_ref().filter(|copy| copy.state() == State::Behind)?.path().display();
+        let message = match &self.unsaved {
+            Some(Unsaved { error, .. }) => {
+                format!("cannot write {file}: {error}. After a restart, new pods and changes would wait for the store")
+            }
+            None => {
+                format!("{file} lacks changes, so new pods and changes wait for the store. Policies stay as they are")
+            }
+        };
+        Some(Alarm::notice("k8s/applied-copy", message))
     }
 
     fn missing_alarm(&self) -> Option<Alarm> {
@@ -144,7 +192,7 @@ impl AppliedFollower {
         let named = self.missing.iter().take(MAX_NAMED).map(|name| &**name).collect::<Vec<_>>().join(", ");
         let more = self.missing.len().saturating_sub(MAX_NAMED);
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
-        let file = self.source.copy.as_ref().map_or("FILE".into(), |path| path.display().to_string());
+        let file = self.copy.as_ref().map_or("FILE".into(), |copy| copy.path().display().to_string());
         let message = format!(
             "the store lacks {named}{more}: in force here, but not on hosts that join. `causeway apply -f {file}` writes \
              this host's copy back; `causeway delete --force KIND NAME` removes an object"

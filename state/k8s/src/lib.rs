@@ -20,6 +20,7 @@
 mod api_objects;
 mod api_server;
 mod applied;
+mod applied_copy;
 mod current;
 mod derived;
 mod directory;

@@ -81,8 +81,8 @@ impl Report {
     }
 
     /// Reports applied objects that the store lacks.
-    pub(crate) fn applied(&mut self, alarm: Option<Alarm>) {
-        let alarms = alarm.map(|alarm| (Arc::clone(&alarm.name), alarm)).into_iter().collect();
+    pub(crate) fn applied(&mut self, alarms: impl Iterator<Item = Alarm>) {
+        let alarms = alarms.map(|alarm| (Arc::clone(&alarm.name), alarm)).collect();
         self.tell(&"applied".into(), FileReport { alarms, ..FileReport::default() });
     }
 

@@ -60,8 +60,30 @@ pub(super) fn a_delete_reaches_a_host_that_was_away(hosts: &Hosts) -> Result<()>
     a1.run("causeway delete -f objects/policy.yaml")?;
     a2.run("systemctl start causeway-agent")?;
     says(a1, &get("stranger", "web"), |answer| answer == "hello\n")?;
+    a_copy_that_is_behind_opens_nothing(hosts)?;
     a1.run("causeway delete service web")?;
     says(a2, "causeway service list", |services| !services.contains("web"))
+}
+
+/// A policy was applied while the disk was full, and the next start took it out of the kernel.
+fn a_copy_that_is_behind_opens_nothing(hosts: &Hosts) -> Result<()> {
+    const COPY: &str = "/var/lib/causeway/applied.json";
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    // A mount point cannot be replaced.
+    a2.run(&format!("mount --bind {COPY} {COPY}"))?;
+    a1.run("causeway apply -f objects/policy.yaml")?;
+    says(a2, "causeway status || true", |status| status.contains("cannot write"))?;
+    is_in_force(hosts)?;
+    a1.run("systemctl stop causeway-store")?;
+    a2.run("systemctl restart causeway-agent")?;
+    says(a2, "causeway status || true", |status| status.contains("lacks changes"))?;
+    is_in_force(hosts)?;
+    a1.run("systemctl start causeway-store")?;
+    says(a2, "causeway status || true", |status| status.contains("cannot write"))?;
+    a2.run(&format!("umount {COPY}"))?;
+    says(a2, &format!("cat {COPY}"), |copy| copy.contains("CiliumNetworkPolicy"))?;
+    says(a2, "causeway status || true", |status| !status.contains("k8s/applied-copy"))?;
+    says(a1, "causeway delete -f objects/policy.yaml", |_| true)
 }
 
 /// projectcalico/calico#4374 asks for objects that come back with a restore.
