@@ -71,17 +71,22 @@ pub fn save<R: Persist>(folder: &Path, reader: &Reader<R>) -> Result<(), DiskErr
     disk::save(&path::<R>(folder), R::TABLE, reader.snapshot().iter().filter_map(record))
 }
 
-/// Writes snapshots of the table into `folder` until the future is dropped.
+/// Writes snapshots of the table into `folder` until the future is dropped. One that fails is repeated.
 pub async fn save_loop<R: Persist>(folder: PathBuf, reader: Reader<R>) {
     let folder: Arc<Path> = folder.into();
     let mut watch = reader.watch();
+    let mut is_saved = true;
     loop {
-        watch.changed().await;
+        if is_saved {
+            watch.changed().await;
+        }
         // Changes come in bursts: wait, and write their result once.
         tokio::time::sleep(INTERVAL).await;
         let (rows, folder) = (reader.clone(), Arc::clone(&folder));
         let start = std::time::Instant::now();
-        match tokio::task::spawn_blocking(move || save(&folder, &rows)).await {
+        let result = tokio::task::spawn_blocking(move || save(&folder, &rows)).await;
+        is_saved = matches!(result, Ok(Ok(())));
+        match result {
             Ok(Ok(())) => {}
             Ok(Err(error)) => {
                 tracing::error!(table = R::TABLE, error = runtime::chain(&error), "cannot save rows for the next start")
