@@ -1,5 +1,6 @@
 //! The way back for a plain host.
 
+use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
@@ -24,6 +25,9 @@ const UNIT_UNCHECKED: &str = "The agent does not answer, so this list lacks what
 const HOW_TO_UNDO: &str =
     "After the next upgrade, `causeway prepare-downgrade --undo` brings options and defaults back";
 
+/// An agent needs half of that to start.
+const MIN_FREE_MIB: u64 = 2;
+
 const POLL: Duration = Duration::from_millis(250);
 
 pub(super) struct Plan {
@@ -45,7 +49,8 @@ impl Plan {
             bootstrap::membership(&layout)?.is_some(),
             "this host is in no cluster; for Kubernetes, give --context"
         );
-        let read = |path: std::path::PathBuf| OptionsFile::read(&path, target);
+        [layout.config.clone(), bootstrap::lib_dir(&layout)?].iter().try_for_each(|folder| check_room(folder))?;
+        let read = |path: PathBuf| OptionsFile::read(&path, target);
         let files: Vec<_> = options_file::paths(&layout).into_iter().map(read).collect::<Result<_>>()?;
         let present = bootstrap::remembered_defaults(&layout)?;
         let agent = RunningAgent::ask(host).await;
@@ -137,6 +142,17 @@ impl Plan {
             tokio::time::sleep(POLL).await;
         }
     }
+}
+
+/// On a full disk the preparation would end halfway, and the agent would not start again.
+fn check_room(folder: &Path) -> Result<()> {
+    let Ok(space) = nix::sys::statvfs::statvfs(folder) else { return Ok(()) };
+    ensure!(
+        space.blocks_available() * space.fragment_size() >= MIN_FREE_MIB << 20,
+        "nothing is changed: the disk of {} is full. Make room for {MIN_FREE_MIB} MiB at least",
+        folder.display()
+    );
+    Ok(())
 }
 
 /// Those of the files, and those that the running agent has from its command line or its environment.
