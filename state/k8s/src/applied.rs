@@ -6,6 +6,7 @@
 //! If the copy cannot be written, the next start waits for the store, and the kernel keeps the policies that it has.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::io;
 use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -63,7 +64,7 @@ enum Wait {
 
 /// The copy lacks a change.
 struct Unsaved {
-    error: String,
+    error: io::Error,
     retry_at: Instant,
 }
 
@@ -164,7 +165,7 @@ impl AppliedFollower {
         let now = runtime::now();
         if has_changed || self.unsaved.as_ref().is_some_and(|unsaved| unsaved.retry_at <= now) {
             let failure = copy.save(self.objects.values().collect()).err();
-            self.unsaved = failure.map(|error| Unsaved { error: error.to_string(), retry_at: now + RETRY });
+            self.unsaved = failure.map(|error| Unsaved { error, retry_at: now + RETRY });
         }
         if self.is_listed && self.unsaved.is_none() {
             copy.confirm();

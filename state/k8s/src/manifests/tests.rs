@@ -116,3 +116,28 @@ fn a_derived_service_that_was_written_counts_for_as_long_as_it_is_there() {
     fs::remove_file(path("import.yaml")).unwrap();
     check(&[]);
 }
+
+#[tokio::test(start_paused = true)]
+async fn without_the_store_a_start_waits_as_long_as_its_copy_is_in_doubt() {
+    let marks_and_seconds = [(Some("applied.current"), Some(0)), (None, Some(10)), (Some("applied.behind"), None)];
+    for (mark, expected) in marks_and_seconds {
+        let folder = tempfile::tempdir().unwrap();
+        if let Some(mark) = mark {
+            fs::write(folder.path().join(mark), "").unwrap();
+        }
+        let (writer, rows) = table();
+        let _never_listed = writer.announce(tables::KVSTORE);
+        let applied = Applied { rows, copy: Some(folder.path().join("applied.json")), waits: false };
+        let (sender, completed) = tokio::sync::oneshot::channel();
+        let complete = move || sender.send(()).unwrap();
+        let run = follow(tables().0, Manifests::default(), Some(applied), ParseOptions::test(), complete);
+
+        let start = runtime::now();
+        let waited = tokio::select! {
+            () = run => panic!("the driver never ends"),
+            _ = completed => Some((runtime::now() - start).as_secs()),
+            () = runtime::sleep(Duration::from_hours(1)) => None,
+        };
+        assert_eq!(waited, expected, "with the mark {mark:?}");
+    }
+}

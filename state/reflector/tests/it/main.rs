@@ -333,6 +333,24 @@ async fn restored_rows_stand_until_the_first_list() {
     with([second.imports()], story).await;
 }
 
+#[tokio::test(start_paused = true)]
+async fn a_snapshot_that_has_failed_is_written_without_another_change() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("snapshots");
+    std::fs::write(&path, "a file in the place of the folder").unwrap();
+    let bench = Bench::new(Arc::new(Fake::new()));
+    bench.put(IP, r#"{"IP":"10.1.0.1","ID":65537}"#).await;
+    let saves: Task = Box::pin(save_loop(path.clone(), bench.ips.1.clone()));
+    let story = async {
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        std::fs::remove_file(&path).unwrap();
+        tokio::time::sleep(Duration::from_secs(60)).await;
+    };
+    with([saves, bench.imports()], story).await;
+
+    assert_eq!(restore(&path, &table::<IpClaim>().0).unwrap(), 1);
+}
+
 /// A store that forgot everything but is refilled: rows stay until heartbeats were fresh for a lease TTL.
 #[tokio::test(start_paused = true)]
 async fn a_wiped_store_costs_rows_only_after_a_lease_ttl_of_heartbeats() {
