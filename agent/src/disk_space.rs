@@ -1,4 +1,4 @@
-//! Raises an alarm while the disk of one of the agent's directories is full.
+//! The room that an agent needs on the disks of its directories, and an alarm while one of them is full.
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -8,13 +8,17 @@ use statedb::Writer;
 use tables::Alarm;
 
 /// Free space in bytes that an agent needs to start: for addresses in use, endpoints and a small snapshot.
-pub(crate) const MIN_FREE: u64 = 1 << 20;
+pub const MIN_FREE: u64 = 1 << 20;
 
 const ALARM: &str = "node/disk";
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// Free bytes on the file system of a path.
-pub(crate) fn free(path: &Path) -> nix::Result<u64> {
+///
+/// # Errors
+///
+/// When the path does not exist or cannot be reached.
+pub fn free(path: &Path) -> nix::Result<u64> {
     statvfs(path).map(|space| space.blocks_available() * space.fragment_size())
 }
 

@@ -17,7 +17,7 @@ mod cni_configuration;
 mod controllers;
 mod database;
 mod defaults;
-mod disk_space;
+pub mod disk_space;
 mod dns_proxy;
 mod endpoint_history;
 mod examination;

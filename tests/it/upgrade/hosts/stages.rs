@@ -18,6 +18,7 @@ const OPEN_IN_A_FILE: &str = "echo '{apiVersion: cilium.io/v2, kind: CiliumNetwo
 const CLOSE_LATE: &str =
     "causeway apply -f - <<<'{apiVersion: cilium.io/v2, kind: CiliumNetworkPolicy, metadata: {name: late},
     spec: {endpointSelector: {matchExpressions: [{key: app, operator: In, values: [late, later, last]}]}, ingress: [{}]}}'";
+const SMALL_DISK: &str = "mount -t tmpfs -o size=1m disk /var/lib/causeway";
 const OWN_UNIT: &str = "/etc/systemd/system/causeway-agent.service";
 const HUBBLE_IN_THE_UNIT: &str =
     "sed '/^ExecStart=/i Environment=CAUSEWAY_ENABLE_HUBBLE=true' /usr/lib/systemd/system/causeway-agent.service";
@@ -136,6 +137,8 @@ fn a_policy_that_the_agent_has_missed_is_kept(scene: &Scene) -> Result<()> {
 fn refusals_change_nothing(host: &Host, command: &str) -> Result<()> {
     let before = Settings::read(host)?.lines;
     refuses(host, command, "Hubble records no flows")?;
+    let on_a_full_disk = format!("unshare --mount sh -ec '{SMALL_DISK}; {command} --force'");
+    refuses(host, &on_a_full_disk, "the disk of /var/lib/causeway is full")?;
     // The files have it too, but to turn it off there would not end it.
     host.run(&format!("{HUBBLE_IN_THE_UNIT} >{OWN_UNIT}; systemctl restart causeway-agent"))?;
     is_healthy(host)?;

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
+use agent::disk_space;
 use anyhow::{Context, Result, ensure};
 use api::paths;
 use bootstrap::Layout;
@@ -25,8 +26,8 @@ const UNIT_UNCHECKED: &str = "The agent does not answer, so this list lacks what
 const HOW_TO_UNDO: &str =
     "After the next upgrade, `causeway prepare-downgrade --undo` brings options and defaults back";
 
-/// An agent needs half of that to start.
-const MIN_FREE_MIB: u64 = 2;
+/// Bytes for the files that the preparation writes, and for the agent's start afterwards.
+const MIN_FREE: u64 = 2 * disk_space::MIN_FREE;
 
 const POLL: Duration = Duration::from_millis(250);
 
@@ -146,11 +147,12 @@ impl Plan {
 
 /// On a full disk the preparation would end halfway, and the agent would not start again.
 fn check_room(folder: &Path) -> Result<()> {
-    let Ok(space) = nix::sys::statvfs::statvfs(folder) else { return Ok(()) };
+    let is_full = disk_space::free(folder).is_ok_and(|bytes| bytes < MIN_FREE);
     ensure!(
-        space.blocks_available() * space.fragment_size() >= MIN_FREE_MIB << 20,
-        "nothing is changed: the disk of {} is full. Make room for {MIN_FREE_MIB} MiB at least",
-        folder.display()
+        !is_full,
+        "nothing is changed: the disk of {} is full. Make room for {} MiB at least",
+        folder.display(),
+        MIN_FREE >> 20
     );
     Ok(())
 }
