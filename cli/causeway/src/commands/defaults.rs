@@ -109,7 +109,7 @@ async fn of_cluster(cluster: &Cluster) -> Result<Report> {
 
 fn about_older_chart(cluster: &Cluster, release: Option<&kubernetes::Release>) -> String {
     let Some(failed) = release.filter(|release| release.has_failed()) else {
-        return "the chart is of an earlier release: `causeway upgrade` keeps its defaults".to_owned();
+        return "the chart is of an earlier release: run `causeway upgrade` first, which keeps its defaults".to_owned();
     };
     let kubernetes::Release { name, revision, .. } = failed;
     let Cluster { context, namespace, .. } = cluster;
