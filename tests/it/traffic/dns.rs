@@ -3,6 +3,7 @@
 pub(super) mod messages;
 pub(super) mod names;
 
+use std::io::ErrorKind;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
@@ -44,11 +45,11 @@ pub(super) fn is_transparent(cluster: &Cluster, ipv6: bool) -> Result<()> {
         cluster.mesh.manifests("east")?.policy("demo", "servers", &spec)?;
         [near, far].into_iter().try_for_each(|peer| is_closed(client, peer, ipv6))
     });
-    ["servers", "client"].iter().try_for_each(|name| cluster.mesh.manifests("east")?.remove_policy("demo", name))?;
+    cluster.mesh.manifests("east")?.remove_policy("demo", "servers")?;
     wait_until("the pods are open again", SETTLE, || {
         near.connect(far.at(ipv6, PORT)).and(far.connect(near.at(ipv6, PORT)))
     })?;
-    result
+    result.and(unrestrict(cluster, ipv6))
 }
 
 /// Queries take the pod's egress gateway, and the node's firewall judges them as the pod's.
@@ -75,9 +76,9 @@ pub(super) fn passes_gateways_and_firewalls(cluster: &Cluster, ipv6: bool) -> Re
     [outside, far, &nodes[0]].into_iter().try_for_each(|peer| check_server(cluster, peer, peer.at(ipv6, 53)))?;
     firewall("near")?;
     is_closed(client, &nodes[0], ipv6)?;
-    cluster.mesh.manifests("east")?.remove_policy("demo", "client")?;
     ["CiliumEgressGatewayPolicy", "CiliumClusterwideNetworkPolicy"].iter().try_for_each(|kind| cluster.delete(kind))?;
-    wait_until("the node is open again", SETTLE, || outside.connect(nodes[0].at(ipv6, PORT))).map(drop)
+    wait_until("the node is open again", SETTLE, || outside.connect(nodes[0].at(ipv6, PORT)))?;
+    unrestrict(cluster, ipv6)
 }
 
 fn check_server(cluster: &Cluster, peer: &Peer, at: SocketAddr) -> Result<()> {
@@ -127,6 +128,16 @@ fn restrict(cluster: &Cluster, at: SocketAddr, pattern: &str, more: &[Value]) ->
     wait_until(&format!("the DNS rule {pattern} applies at {at}"), SETTLE, || {
         let (code, _) = dns::read_answer(&dns::ask(&cluster.client.netns, at, Transport::Udp, &query, SILENCE)?)?;
         ensure!((code == 0) == (pattern == "*"), "{FORBIDDEN} has the code {code}");
+        Ok(())
+    })
+}
+
+/// Waits until the client's rule is gone. Otherwise the next step could take it for its own, and then lose a connection by its end.
+fn unrestrict(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    cluster.mesh.manifests("east")?.remove_policy("demo", "client")?;
+    let closed_port = cluster.far.at(ipv6, 9);
+    wait_until("the client's policy is gone", SETTLE, || {
+        ensure!(cluster.client.failure(closed_port, SILENCE)? == Some(ErrorKind::ConnectionRefused));
         Ok(())
     })
 }
