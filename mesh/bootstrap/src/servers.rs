@@ -30,7 +30,7 @@ use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
 pub(crate) use promotion::keep_promoting;
-pub use promotion::promote_learners;
+pub use promotion::{Promotion, promote_learners};
 pub(crate) use shared_files::share;
 
 const PEER_PORT: u16 = 2380;

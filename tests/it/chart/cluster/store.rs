@@ -39,7 +39,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
     let [a, b, c] = &machines[..] else { unreachable!() };
     let result = (|| {
         b.write_as_a_pinned_store()?;
-        let _placer = c.start("causeway-store-placer")?;
+        let mut placer = c.start("causeway-store-placer")?;
         let mut pods = machines.iter().map(|it| it.start("causeway-store").map(Some)).collect::<Result<Vec<_>>>()?;
         has_voters(cluster, &[b])?;
 
@@ -86,6 +86,14 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         }
         has_voters(cluster, &[a, b, c])?;
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
+
+        // First three members become one, and then the only one moves.
+        for only in [c, a] {
+            drop(placer);
+            cluster.install(&format!("store.nodeName={}", only.name))?;
+            placer = c.start("causeway-store-placer")?;
+            has_voters(cluster, &[only])?;
+        }
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))

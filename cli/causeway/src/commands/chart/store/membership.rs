@@ -4,6 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use bootstrap::Promotion;
 use etcd_client::{GetOptions, MemberAddOptions};
 use kvstore::{Address, EtcdConfig, HostAlias};
 
@@ -17,11 +18,18 @@ pub(super) fn url(address: IpAddr, port: u16) -> String {
 }
 
 /// Removes, adds and promotes members, and notes in `members` what they are now. `root` is the client file of the user root.
-pub(super) async fn update(root: &EtcdConfig, peer_port: u16, members: &mut Members) -> Result<()> {
-    tokio::time::timeout(TIMEOUT, change(root, peer_port, members)).await.context("the store does not answer")?
+pub(super) async fn update(
+    root: &EtcdConfig,
+    peer_port: u16,
+    promotion: Promotion,
+    members: &mut Members,
+) -> Result<()> {
+    tokio::time::timeout(TIMEOUT, change(root, peer_port, promotion, members))
+        .await
+        .context("the store does not answer")?
 }
 
-async fn change(root: &EtcdConfig, peer_port: u16, members: &mut Members) -> Result<()> {
+async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members: &mut Members) -> Result<()> {
     let addresses: Vec<_> = members.values().filter_map(Member::serving_address).collect();
     ensure!(!addresses.is_empty(), "no member runs yet");
     let mut store = kvstore::etcd_client(&at(root, addresses)).await?;
@@ -48,7 +56,7 @@ async fn change(root: &EtcdConfig, peer_port: u16, members: &mut Members) -> Res
         at(root, members.values().filter(|it| it.id == Some(learner.id())).filter_map(|it| it.address).collect())
     };
     // What was added above must be recorded in any case.
-    if let Err(error) = bootstrap::promote_learners(&mut store, reach).await {
+    if let Err(error) = bootstrap::promote_learners(&mut store, promotion, reach).await {
         tracing::warn!("cannot promote a member yet: {error:#}");
     }
     let list = store.member_list().await.context("list the members")?;

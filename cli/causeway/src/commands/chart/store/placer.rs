@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::process::ExitCode;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result};
 use k8s::Connection;
@@ -17,6 +17,8 @@ use crate::commands::chart::Object;
 
 /// The time between two looks.
 const EVERY: Duration = Duration::from_secs(1);
+/// How long the only member may be silent on a node that it must leave. Kubernetes waits as long for the pods of a silent node.
+const PATIENCE: Duration = Duration::from_secs(300);
 /// Workers that are considered for a member.
 const CANDIDATES: usize = 100;
 
@@ -42,17 +44,26 @@ pub(crate) struct Placer {
     log: runtime::LogOptions,
 }
 
+/// What one step leaves to the next.
+#[derive(Default)]
+struct Memory {
+    /// In case somebody replaces the ConfigMap by an empty one.
+    members: Members,
+    failing_since: Option<Instant>,
+}
+
 impl Placer {
     pub(crate) async fn run(self) -> Result<ExitCode> {
         let process = runtime::Process::start(&self.log, &[])?;
-        let (connection, mut known) = (Connection::open(&self.record.api_server).await?, Members::new());
+        let connection = Connection::open(&self.record.api_server).await?;
+        let mut memory = Memory::default();
         if self.once {
-            return self.step(&connection, &mut known).await.map(|()| ExitCode::SUCCESS);
+            return self.step(&connection, &mut memory).await.map(|()| ExitCode::SUCCESS);
         }
         process.tasks.spawn("store-placer", async move {
             let mut said = None;
             loop {
-                let problem = self.step(&connection, &mut known).await.err().map(|error| format!("{error:#}"));
+                let problem = self.step(&connection, &mut memory).await.err().map(|error| format!("{error:#}"));
                 if let Some(problem) = problem.as_ref().filter(|_| problem != said) {
                     tracing::warn!("cannot place the store yet: {problem}");
                 }
@@ -63,8 +74,8 @@ impl Placer {
         Ok(process.until_end().await?)
     }
 
-    /// `known` has the members of the last step, in case somebody replaces the ConfigMap by an empty one.
-    async fn step(&self, connection: &Connection, known: &mut Members) -> Result<()> {
+    async fn step(&self, connection: &Connection, memory: &mut Memory) -> Result<()> {
+        let Memory { members: known, failing_since } = memory;
         let Object { namespace, name, .. } = &self.record;
         let record = Record::read(connection, namespace, name).await?;
         if !record.members.is_empty() {
@@ -73,8 +84,11 @@ impl Placer {
         let workload = Workload::read(connection, namespace).await?;
         let nodes = self.nodes(connection, known, &record, &workload).await?;
         let (limit, pinned_before) = (self.members.into(), record.pinned_before.as_deref());
-        let plan = Plan { members: known, nodes: &nodes, limit, pinned_before, instance: &record.next_instance };
+        let is_silent = failing_since.is_some_and(|since| runtime::now() - since > PATIENCE);
+        let instance = &record.next_instance;
+        let plan = Plan { members: known, nodes: &nodes, limit, pinned_before, instance, is_silent };
         let next = self.next(&plan).await;
+        *failing_since = next.is_err().then(|| failing_since.unwrap_or_else(runtime::now));
         let members = next.as_ref().unwrap_or(known);
         record.write(connection, members).await?;
         if !members.is_empty() {
@@ -89,8 +103,10 @@ impl Placer {
         if is_settled && !next.is_empty() {
             return Ok(next);
         }
-        let updating =
-            async { membership::update(&kvstore::load_config(&self.store)?, self.peer_port, &mut next).await };
+        let updating = async {
+            let root = kvstore::load_config(&self.store)?;
+            membership::update(&root, self.peer_port, plan.promotion(), &mut next).await
+        };
         match updating.await {
             Ok(()) => Ok(next),
             Err(_) if plan.may_lack_majority() => {

@@ -1,9 +1,12 @@
 //! Decides which nodes have a member.
 //!
 //! A member stays where it is while its Node exists, also if that is down or cordoned. It is replaced when its Node is deleted,
-//! when it has lost its data or address, or when a drain has evicted it and another node can take it.
+//! when it has lost its data or address, or when a drain has evicted it and another node can take it. From a node that the chart's
+//! values exclude, it leaves when other members have its data.
 
 use std::collections::BTreeSet;
+
+use bootstrap::Promotion;
 
 use super::node::{Node, Nodes};
 use super::record::{Loss, Member, Members, Origin, Role};
@@ -16,6 +19,8 @@ pub(super) struct Plan<'a> {
     pub(super) limit: usize,
     pub(super) pinned_before: Option<&'a str>,
     pub(super) instance: &'a str,
+    /// The store has not answered for so long that a move waits no longer for its data.
+    pub(super) is_silent: bool,
 }
 
 impl Plan<'_> {
@@ -33,17 +38,29 @@ impl Plan<'_> {
         let wanted = (self.limit.min(allowed + free.len()).saturating_sub(1)) | 1;
         let added = free.into_iter().take(wanted.saturating_sub(next.len()));
         next.extend(added.map(|name| self.new_member(name, Origin::OtherMembers)));
+        if allowed == 0 && next.len() == 1 {
+            next.extend(self.successor().map(|name| self.new_member(name, Origin::OtherMembers)));
+        }
+        if next.len() > self.members.len() {
+            return next;
+        }
 
-        let is_busy = next.len() <= self.limit && next.values().any(|member| member.role != Some(Role::Voter));
+        // A voter is the worst only when there is no learner, so it stays until those who take its place can vote.
         let worst = self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.nodes[*name]));
         if let Some((name, _)) = worst
-            && (next.len() > self.limit || self.nodes[name].is_excluded)
+            && (allowed > self.limit || self.nodes[name].is_excluded)
             && next.len() > 1
-            && !is_busy
         {
             next.remove(name);
         }
         next
+    }
+
+    /// A voter that must leave waits for the learners, so these cannot wait for an odd number.
+    pub(super) fn promotion(&self) -> Promotion {
+        let mut voters = self.members.iter().filter(|(_, member)| member.is_voter());
+        let must_leave = voters.any(|(name, _)| self.nodes.get(name).is_some_and(|node| node.is_excluded));
+        if must_leave { Promotion::All } else { Promotion::ToOddNumber }
     }
 
     /// Whether those that are left may be too few to remove the others. A learner counts as a voter when it is lost, since it
@@ -95,16 +112,21 @@ impl Plan<'_> {
         member.loss.is_some() || self.has_moved_out(node) || (node.is_down && has_nothing && self.has_replacement())
     }
 
-    /// One of several members leaves an excluded node in [`next`](Self::next), and the only one after others were added.
+    /// Whether a member is gone from its node before another one could take its data.
     fn has_moved_out(&self, node: &Node) -> bool {
-        let cannot_grow = self.members.len() == 1 && (self.limit == 1 || self.free_nodes().len() < 3);
-        ((node.is_leaving && node.lacks_pod) || (node.is_excluded && cannot_grow)) && self.has_replacement()
+        let is_drained = node.is_leaving && node.lacks_pod;
+        let is_given_up = node.is_excluded && self.members.len() == 1 && self.is_silent;
+        (is_drained || is_given_up) && self.has_replacement()
     }
 
-    /// The only member takes a worker if it must.
     fn has_replacement(&self) -> bool {
-        let is_free = |(name, node): (&String, &Node)| node.is_usable() && !self.members.contains_key(name);
-        if self.members.len() == 1 { self.nodes.iter().any(is_free) } else { !self.free_nodes().is_empty() }
+        if self.members.len() == 1 { self.successor().is_some() } else { !self.free_nodes().is_empty() }
+    }
+
+    /// Where the only member may go. It takes a worker if it must.
+    fn successor(&self) -> Option<&String> {
+        let free = self.nodes.iter().filter(|(name, node)| node.is_usable() && !self.members.contains_key(*name));
+        free.min_by_key(|(_, node)| **node).map(|(name, _)| name)
     }
 
     /// Where further members may go, the best first: to the control plane, or to workers in a cluster that shows none.

@@ -29,7 +29,8 @@ fn step(limit: usize, nodes: &str) -> (String, String) {
         }
         pinned_before = pinned_before.or(has("pinned").then_some(name));
     }
-    let plan = Plan { members: &members, nodes: &all, limit, pinned_before, instance: "new" };
+    let is_silent = nodes.contains("silent");
+    let plan = Plan { members: &members, nodes: &all, limit, pinned_before, instance: "new", is_silent };
     let next = if plan.may_lack_majority() { plan.founder().unwrap_or(members.clone()) } else { plan.next() };
     let mark = |member: &Member| match member.origin {
         _ if member.instance != "new" => "",
@@ -117,8 +118,23 @@ fn other_values_move_one_member_at_a_time() {
         (3, "a voter windows, b, c, d", "ab+c+"),
         (3, "a voter windows, b learner, c learner, d", "abc"),
         (3, "a voter windows, b voter windows, c voter, d", "ac"),
-        (3, "a voter windows, b, c", "b!"),
+        (3, "a voter windows, b learner windows, c learner windows, d", "ab"),
         (3, "a voter windows", "a"),
+    ]);
+}
+
+#[test]
+fn the_only_member_hands_its_data_over() {
+    check(&[
+        (3, "a voter windows, b, c", "ab+"),
+        (1, "a voter windows, b, c control, d", "ac+"),
+        (1, "a voter windows, b control down, c", "ac+"),
+        (1, "a voter windows, b learner", "ab"),
+        (1, "a voter windows, b voter", "b"),
+        (1, "a voter windows, b learner windows, c", "a"),
+        (1, "a voter windows silent, b", "b!"),
+        (1, "a voter windows silent", "a"),
+        (1, "a voter silent, b", "a"),
     ]);
 }
 
