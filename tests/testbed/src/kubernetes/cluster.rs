@@ -20,6 +20,7 @@ pub const SETTLE: Duration = Duration::from_secs(120);
 pub struct Cluster {
     pub plan: ClusterPlan,
     pub api: KubeApiServer,
+    pub(super) controller_manager: Process,
     pub nodes: Vec<Node>,
 }
 
@@ -37,15 +38,17 @@ impl Cluster {
             format!("--root-ca-file={}", crate::authority_file(&api.home).display()),
             format!("--flex-volume-plugin-dir={}", api.home.join("volume-plugins").display()),
         ];
-        for (name, flags) in [("kube-controller-manager", &manager[..]), ("kube-scheduler", &[])] {
+        let mut start = |name: &str, flags: &[String]| {
             let mut words = vec!["env".to_owned(), "-i".to_owned(), program(name)?];
             words.extend([format!("--kubeconfig={}", api.kubeconfig("admin")), "--leader-elect=false".to_owned()]);
             words.extend(flags.iter().cloned().chain(["--secure-port=0".to_owned()]));
-            Process::start(ledger, name, &plan.store_netns, &api.home.join(format!("{name}.log")), &words)?;
-        }
+            Process::start(ledger, name, &plan.store_netns, &api.home.join(format!("{name}.log")), &words)
+        };
+        let controller_manager = start("kube-controller-manager", &manager)?;
+        start("kube-scheduler", &[])?;
         let nodes =
             plan.nodes.iter().map(|node| Node::start(node.clone(), &run.dir, &api, ledger)).collect::<Result<_>>()?;
-        Ok(Self { plan: plan.clone(), api, nodes })
+        Ok(Self { plan: plan.clone(), api, controller_manager, nodes })
     }
 
     /// Runs kubectl. Arguments are separated by blanks.

@@ -27,6 +27,8 @@ pub(super) fn api_server_down(stage: &mut Stage) -> Result<String> {
     east.pods("ending", 1)?;
     traffic::during(stage, None, |Stage { east, ledger, .. }| {
         east.api.process.kill()?;
+        // With leader election it ends by itself. One that went on would find no heartbeats, and mark all pods as not ready.
+        east.controller_manager.kill()?;
         let (since, node) = (Instant::now(), &east.nodes[0]);
         let container = |pod: &str, kind: &str| {
             format!(r#"labels."io.kubernetes.pod.name"=={pod},labels."io.cri-containerd.kind"=={kind}"#)
@@ -51,6 +53,7 @@ pub(super) fn api_server_down(stage: &mut Stage) -> Result<String> {
 
         east.api.process.restart(ledger)?;
         east.api.wait()?;
+        east.controller_manager.restart(ledger)?;
         workload::reaches(&client, &east.pods("static", 1)?[0])?;
         fs::remove_file(manifest)?;
         workload::try_new_pod(east, "later")?;
