@@ -74,7 +74,7 @@ pub(super) fn disk_full(stage: &mut Stage) -> Result<String> {
 
 /// A node loses power. Its Node object is deleted, and a new machine with another address and an empty disk takes its name.
 pub(super) fn node_replaced(stage: &mut Stage) -> Result<String> {
-    let (old, old_pod) = (stage.east.nodes[1].plan.clone(), stage.east.pods("web", 2)?[1].ipv4);
+    let old = stage.east.nodes[1].plan.clone();
     traffic::during(stage, Some(&old.name), |stage| {
         let network = Network::attach(&stage.plan)?;
         network.set_port(&old.uplink, false)?;
@@ -93,7 +93,8 @@ pub(super) fn node_replaced(stage: &mut Stage) -> Result<String> {
         let web = stage.pods("web")?;
         for cluster in stage.clusters() {
             proofs::has_backends(cluster, "global", &web)?;
-            let is_forgotten = |list: &str| [old_pod, old.ipv4].iter().all(|ip| !list.contains(&format!("{ip}/32")));
+            // The new machine may get the same range, so the old pods are known by their host, not by their addresses.
+            let is_forgotten = |list: &str| !list.split([' ', '/']).any(|word| word == old.ipv4.to_string());
             wait_for_output("the old machine is forgotten", || cluster.nodes[0].causeway("ip list"), is_forgotten)?;
         }
         workload::is_kept_out(&stage.east.pods("intruder", 2)?[0], &web[1])
