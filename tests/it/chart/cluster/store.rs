@@ -87,12 +87,12 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         has_voters(cluster, &[a, b, c])?;
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
 
-        // First three members become one, and then the only one moves.
-        for only in [c, a] {
+        // Three members become one, the only one moves, and the store grows again.
+        for (node_name, expected) in [(c.name, &[c][..]), (a.name, &[a]), ("", &[a, b, c])] {
             drop(placer);
-            cluster.install(&format!("store.nodeName={}", only.name))?;
+            cluster.install(&format!("store.nodeName={node_name}"))?;
             placer = c.start("causeway-store-placer")?;
-            has_voters(cluster, &[only])?;
+            has_voters(cluster, expected)?;
         }
         Ok(())
     })();
