@@ -8,7 +8,8 @@
 {{- $cni := .Values.cni }}
 {{- $hook := dict "helm.sh/hook" "post-delete" "helm.sh/hook-delete-policy" "before-hook-creation,hook-succeeded,hook-failed" }}
 {{- /* Helm keeps the certificates. The mesh's authority stays even now, because other clusters trust it. */}}
-{{- $secrets := list }}
+{{- /* Hubble's own authority is left over once the cluster has joined a mesh. */}}
+{{- $secrets := list "causeway-hubble-ca" }}
 {{- range $method := list "helm" "cronJob" }}
   {{- range include "causeway.certificates" (list $ $method) | fromJsonArray }}{{ $secrets = concat $secrets (list .secret .authority) }}{{ end }}
 {{- end }}
@@ -20,9 +21,7 @@ rules:
   - {apiGroups: [apps], resources: [daemonsets], resourceNames: [causeway, causeway-uninstall], verbs: [get]}
   - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-config], verbs: [get]}
   - {apiGroups: [""], resources: [events], verbs: [create]}
-  {{- with $secrets }}
-  - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson . }}, verbs: [delete]}
-  {{- end }}
+  - {apiGroups: [""], resources: [secrets], resourceNames: {{ toJson $secrets }}, verbs: [delete]}
   {{- if .Values.store.uninstall }}
   - {apiGroups: [coordination.k8s.io], resources: [leases], resourceNames: [causeway-operator], verbs: [delete]}
 ---

@@ -14,6 +14,9 @@ pub(super) fn only_an_uninstall_cleans_and_the_authority_stays(cluster: &Cluster
     let mut hooks = Objects::of("cni.uninstall=true");
     ensure!(!cleaner(&hooks).contains("causeway-store"), "nobody asked to delete the store's data");
     ensure!(cleaner(&Objects::of("cni.uninstall=true,store.uninstall=true")).contains("=/host/lib/causeway-store"));
+    let deleted = Objects::of(&format!("{MESH},cni.uninstall=true")).container("wait")["args"].to_string();
+    ensure!(deleted.contains("=causeway-hubble-ca"), "the authority from before the mesh would stay: {deleted}");
+    ensure!(!deleted.contains("=cilium-ca"), "other clusters trust that authority: {deleted}");
 
     cluster.install(MESH)?;
     hooks.0.retain(|object| object["metadata"]["annotations"]["helm.sh/hook"].is_string());
