@@ -9,6 +9,8 @@
 //! Options take precedence: an object changes neither the tunnel's address nor the router's. If a CiliumNode lists
 //! further pod ranges, they are added, and pods get addresses from them when the first range is full.
 
+mod last_object;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,10 +22,11 @@ use statedb::{Reader, Row, Writer};
 use tables::{Alarm, Export, NodeObject, NodeRow};
 use tokio::sync::watch;
 
+pub(crate) use self::last_object::LastObject;
 use crate::args::pod_range;
 use crate::{exports, spare_addresses};
 
-/// Longest wait for the node's objects before the node is published without them: their directory may be unreadable.
+/// Longest wait for the node's objects before the node is published with what was last known of them.
 const TIMEOUT: Duration = Duration::from_secs(15);
 
 const ALARM: &str = "node/own";
@@ -44,6 +47,7 @@ pub(crate) async fn changed(keys: &mut Keys) {
 pub(crate) struct Inputs {
     pub(crate) base: Node,
     pub(crate) objects: Reader<NodeObject>,
+    pub(crate) last_object: LastObject,
     /// All ranges that the operator handed out, including those in `base`. Empty if it hands out none.
     pub(crate) ranges: watch::Receiver<Vec<PodRange>>,
     pub(crate) keys: Keys,
@@ -75,9 +79,11 @@ pub(crate) fn run(mut inputs: Inputs) -> impl Future<Output = ()> + Send + 'stat
 
 impl Inputs {
     fn update(&mut self) {
-        let (pooled, rows) = (self.ranges.borrow_and_update().clone(), self.objects.snapshot());
-        let ours = rows.iter().filter(|row| row.name == self.base.name);
-        let (mut node, mut problems) = with_objects(&self.base, &pooled, ours.map(|row| &**row));
+        let pooled = self.ranges.borrow_and_update().clone();
+        let rows = self.objects.snapshot();
+        let remembered = self.last_object.follow(&rows);
+        let ours = rows.iter().filter(|row| row.name == self.base.name).map(|row| &**row);
+        let (mut node, mut problems) = with_objects(&self.base, &pooled, remembered.iter().chain(ours));
         if let Some(keys) = &mut self.keys {
             keys.borrow_and_update().apply(&mut node);
         }
@@ -122,9 +128,7 @@ fn by_pool(node: &Node, pooled: &[PodRange]) -> BTreeMap<Arc<str>, Vec<Prefix>> 
 pub(crate) async fn publish(own: Node, objects: Reader<NodeObject>, nodes: Reader<NodeRow>, exports: Writer<Export>) {
     // After a restart, wait for the objects. Otherwise their contents would disappear from the store for a moment.
     if tokio::time::timeout(TIMEOUT, objects.wait_for(statedb::Snapshot::is_initialised)).await.is_err() {
-        tracing::warn!(
-            "cannot read the Kubernetes objects of this node: it is published without their labels and annotations"
-        );
+        tracing::warn!("cannot read the Kubernetes objects of this node: it is published with its last known labels");
     }
     let mut changes = nodes.changes();
     loop {
@@ -304,6 +308,7 @@ mod tests {
         let inputs = Inputs {
             base: base(),
             objects,
+            last_object: LastObject::load(folder.path(), &base()),
             ranges,
             keys: None,
             nodes,

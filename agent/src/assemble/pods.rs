@@ -48,6 +48,7 @@ impl Pods {
             ranges,
             keys,
             objects: tables.node_objects.read.clone(),
+            last_object: own_node::LastObject::load(&args.lib_dir, own),
             nodes: tables.nodes.write.clone(),
             health_endpoint: args.node_health.has_endpoint(),
             ingress: args.gateway.uses_configs(),

@@ -79,9 +79,17 @@ pub(super) fn an_outage_changes_nothing(mesh: &mut Mesh) -> Result<()> {
         mesh.agents.get_mut(&node.name).context("an agent")?.kill()?;
         mesh.restart(|parts| parts.agents.get_mut(&node.name))
     };
+    let key = format!("cilium/state/nodes/v1/east/{}", node.name);
+    let record = |mesh: &Mesh| mesh.stores["east"].etcdctl(&["get", &key]);
+    let metadata = json!({"name": node.name, "labels": {"role": "egress-gateway"}});
+    api(mesh).apply("/api/v1/nodes", &json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata}))?;
+    shows("egress-gateway", || record(mesh))?;
     without_api_server(mesh, |mesh| {
         restart_agent(mesh)?;
+        shows(&key, || causeway(mesh, 0, "statedb show exports"))?;
         shows("k8s/api-server/ServiceImport", || causeway(mesh, 0, "statedb show alarms"))?;
+        let published = record(mesh)?;
+        ensure!(published.contains("egress-gateway"), "the node has lost its label: {published}");
         answers(mesh, true).context("the API server is down")
     })?;
     mesh.wait_ready(&node)?;
