@@ -17,7 +17,7 @@ use tokio::sync::watch;
 
 use crate::database::Tables;
 use crate::registration::Standing;
-use crate::{Args, exports, mesh_view, own_node, registration, stale_addresses, store_access};
+use crate::{Args, exports, mesh_view, own_node, registration, snapshots, stale_addresses, store_access};
 
 /// The store's connections and counters, as the status shows them.
 pub(crate) struct Store {
@@ -72,6 +72,9 @@ pub(crate) async fn start(
     tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
     let standing = publish_own(tasks, args, own, tables, &cluster, keys)?;
+
+    let position = reflector::keep_position(&snapshots::folder(args), Arc::clone(&cluster.import.health));
+    tasks.spawn("store-position", position);
 
     // The imports tell the exporter when somebody else changes or deletes this agent's keys.
     cluster.import.exporter = Some(exporter);

@@ -18,6 +18,7 @@ fn agents_die_and_come_back_without_a_packet_lost_or_let_through() {
     delete_without_agent(&mut demo).expect("a delete without an agent is carried out at its start");
     delete_that_was_not_answered(&mut demo).expect("a delete that was noted while the agent ran is carried out");
     start_without_store(&mut demo).expect("an agent starts without etcd");
+    start_at_an_empty_store(&mut demo).expect("the first agent at an empty store keeps the other node");
 }
 
 fn restarts(demo: &mut Demo) -> Result<()> {
@@ -133,4 +134,36 @@ fn start_without_store(demo: &mut Demo) -> Result<()> {
     store.restart(ledger)?;
     demo.mesh.wait_ready(&node)?;
     wait_until("the agent is well again", SETTLE, || demo.mesh.causeway(&node, &["status", "--brief"]).map(|_| ()))
+}
+
+fn start_at_an_empty_store(demo: &mut Demo) -> Result<()> {
+    let first = demo.mesh.node("east-2")?.clone();
+    demo.mesh.manifests("east")?.policy("demo", "echo", &policy::spec())?;
+    demo.expect("intruder-a", "echo-b", false, false)?;
+    demo.expect("client-a", "echo-b", false, true)?;
+    let allowed = Flow::start("client-a", demo.pod("client-a")?, demo.pod("echo-b")?, false, 9301, 100)?;
+    let forbidden = Flow::start("intruder-a", demo.pod("intruder-a")?, demo.pod("echo-b")?, false, 9303, 100)?;
+    for name in ["east-1", "east-2"] {
+        demo.mesh.agents.get_mut(name).context("the node has an agent")?.stop()?;
+    }
+    let (store, ledger) = demo.mesh.store("east")?;
+    store.kill()?;
+    store.wipe()?;
+    store.restart(ledger)?;
+
+    demo.mesh.restart(|parts| parts.agents.get_mut("east-2"))?;
+    demo.mesh.wait_ready(&first)?;
+    first.wait_for_kernel("ipcache")?;
+    demo.expect("client-a", "echo-b", false, true).context("the other agent is late")?;
+    let alarms = |demo: &Demo| demo.mesh.causeway(&first, &["statedb", "show", "alarms"]);
+    ensure!(alarms(demo)?.contains("east/nodes/store-unknown"), "nothing says that the store lacks a node");
+
+    demo.mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
+    wait_until("the node is back", SETTLE, || {
+        let alarms = alarms(demo)?;
+        ensure!(!alarms.contains("east/nodes/store-unknown"), "{alarms}");
+        Ok(())
+    })?;
+    allowed.stop()?.check_all_delivered()?;
+    forbidden.stop()?.check_none_delivered()
 }

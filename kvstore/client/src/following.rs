@@ -8,7 +8,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use tracing::debug;
 
-use crate::{Backend, Effect, Error, Event, Limits, ListWatch, RangeResult, Violation, WatchBatch, WatchStream};
+use crate::{
+    Backend, Effect, Error, Event, Header, Limits, ListWatch, RangeResult, Violation, WatchBatch, WatchStream,
+};
 
 /// Follows a prefix until it is dropped. It works only while [`next`](Self::next) is awaited, except that the next page of a list
 /// is requested before the reader handles the one before.
@@ -56,6 +58,11 @@ impl Following {
     /// The limit that the store has violated of late. The prefix is listed from time to time, and not watched.
     pub fn violation(&self) -> Option<Violation> {
         self.core.violation()
+    }
+
+    /// As [`ListWatch::position`].
+    pub fn position(&self) -> Option<Header> {
+        self.core.position()
     }
 
     /// The next events, in order. Cancel safe.

@@ -1,15 +1,15 @@
 //! The task of an import: a follower, a [`Core`] and a table.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kvstore::{Backend, Event, Following, Limits};
 use model::{ClusterName, Source};
-use statedb::{Initializer, Row, Txn, Writer};
+use statedb::{Initializer, Row, Writer};
 use tables::{Alarm, Rejected};
 use tokio::sync::watch;
 
+use crate::restored::Restored;
 use crate::{ClaimValidator, ClaimsVersion, Core, Decode, Effect, Exporter, Metrics, StoreHealth};
 
 /// At most this many quarantined keys of a cluster are shown in table `rejected`, to bound its size. All are counted.
@@ -95,7 +95,15 @@ impl Import {
         if self.leased {
             core = core.leased();
         }
-        let import = Running { import: self, core, writer, initializer: Some(initializer), initial: BTreeSet::new() };
+        self.health.handle_position(D::RESOURCE, None);
+        let import = Running {
+            import: self,
+            core,
+            writer,
+            initializer: Some(initializer),
+            restored: Restored::new(),
+            is_store_unknown: false,
+        };
         import.run(following)
     }
 }
@@ -105,8 +113,9 @@ struct Running<D: Decode> {
     core: Core<D>,
     writer: Writer<D::Row>,
     initializer: Option<Initializer<D::Row>>,
-    /// Rows written before the first list was complete that look as if they were restored from disk: they are in the store.
-    initial: BTreeSet<<D::Row as Row>::Key>,
+    restored: Restored<D>,
+    /// The first list comes from another store than the restored rows.
+    is_store_unknown: bool,
 }
 
 // === impl Running ===
@@ -123,7 +132,7 @@ impl<D: Decode> Running<D> {
             let timeout = self.core.poll_timeout(runtime::now());
             let (mut asked, mut is_large_batch) = (false, false);
             tokio::select! {
-                events = following.next() => {
+                mut events = following.next() => {
                     let at = runtime::now();
                     if events.is_empty() {
                         self.core.handle_violation(following.violation());
@@ -135,6 +144,7 @@ impl<D: Decode> Running<D> {
                         report_to_exporter(exporter, &events);
                     }
                     is_large_batch = self.import.limits.is_some() && events.len() >= MANY;
+                    self.count_restored(&mut events, &following);
                     self.core.handle_events(at, events, &reader.snapshot());
                 }
                 version = changed(&mut versions, rested) => {
@@ -153,6 +163,8 @@ impl<D: Decode> Running<D> {
                 self.import.health.ask_for_nodes(at);
             }
             let (relist, accept) = self.apply(at);
+            let is_proven = self.initializer.is_none() && self.core.unproven().is_none();
+            self.import.health.handle_position(D::RESOURCE, following.position().filter(|_| is_proven));
             if relist || asked {
                 following.relist();
             }
@@ -166,6 +178,17 @@ impl<D: Decode> Running<D> {
         }
     }
 
+    /// Adds to the end of a list what the follower cannot know: the restored rows that the store lacks.
+    fn count_restored(&mut self, events: &mut [Event], following: &Following) {
+        for event in events {
+            match event {
+                Event::ListDone => self.is_store_unknown = self.import.health.is_unknown(following.position()),
+                Event::Relisted { unproven } => *unproven += self.restored.unproven(),
+                _ => {}
+            }
+        }
+    }
+
     /// Carries out all effects. Returns whether to list again, and whether to delete what an unknown store lacks.
     fn apply(&mut self, now: Instant) -> (bool, bool) {
         let (mut relist, mut accept, mut done) = (false, false, false);
@@ -174,7 +197,9 @@ impl<D: Decode> Running<D> {
             return (false, false);
         }
         let decode = self.core.decode();
-        let (import, initial) = (&self.import, &mut self.initial);
+        let import = &self.import;
+        let restored = &mut self.restored;
+        let had_unproven = restored.unproven() > 0;
         let first = self.initializer.is_some();
         let received = |before: Option<&D::Row>, after: Option<&D::Row>| {
             if !first {
@@ -188,11 +213,12 @@ impl<D: Decode> Running<D> {
                 match effect {
                     Effect::Upsert(row) => {
                         let key = row.key();
+                        restored.handle_put(txn, &key);
                         let there = txn.get(&key);
                         let ours = there.is_none_or(|there| decode.owns(there));
                         // Only rows that look restored need to be remembered.
                         if first && (!ours || decode.is_restored(&row)) {
-                            initial.insert(key);
+                            restored.handle_listed(key);
                         }
                         if ours {
                             if there.is_none_or(|there| **there != row) {
@@ -206,7 +232,7 @@ impl<D: Decode> Running<D> {
                             received(Some(&there), None);
                             txn.delete(&key);
                         }
-                        initial.remove(&key);
+                        restored.handle_delete(txn, &key);
                     }
                     Effect::Reject(rejected) => import.reject(D::RESOURCE, rejected),
                     Effect::Unquarantine(key) => drop(import.rejected.delete(&key)),
@@ -216,9 +242,7 @@ impl<D: Decode> Running<D> {
                     }
                     Effect::ClearAlarm(name) => drop(import.alarms.delete(&name)),
                     Effect::Done { keep } => {
-                        if D::IS_PERSISTED {
-                            drop_restored(txn, decode, &keep, initial);
-                        }
+                        restored.handle_list(txn, decode, &keep, self.is_store_unknown);
                         done = true;
                     }
                     Effect::Proven => {
@@ -227,13 +251,24 @@ impl<D: Decode> Running<D> {
                         }
                     }
                     Effect::Relist => relist = true,
-                    Effect::AcceptAbsence => accept = true,
+                    Effect::AcceptAbsence => {
+                        restored.handle_absence(txn);
+                        accept = true;
+                    }
                 }
             }
         });
+        let unproven = self.restored.unproven();
+        // All restored rows are back, and a list ends the alarm.
+        relist |= had_unproven && unproven == 0 && !accept;
+        if done && unproven > 0 {
+            // The alarm comes first, so that no status is good in between.
+            let events = vec![Event::StoreUnknown, Event::Relisted { unproven }];
+            self.core.handle_events(now, events, &self.writer.reader().snapshot());
+            self.apply(now);
+        }
         if done && let Some(initializer) = self.initializer.take() {
             initializer.done();
-            self.initial = BTreeSet::new();
         }
         let labels = [self.import.cluster.as_str(), D::RESOURCE];
         self.import.metrics.held.with_label_values(&labels).set(self.core.held() as i64);
@@ -275,24 +310,6 @@ pub async fn changed(versions: &mut Option<watch::Receiver<ClaimsVersion>>, rest
             Err(_) => std::future::pending().await,
         },
         None => std::future::pending().await,
-    }
-}
-
-/// Deletes rows that were restored from disk and are not in the store.
-fn drop_restored<D: Decode>(
-    txn: &mut Txn<D::Row>,
-    decode: &D,
-    keep: &BTreeSet<<D::Row as Row>::Key>,
-    live: &BTreeSet<<D::Row as Row>::Key>,
-) {
-    let stale: Vec<_> = txn
-        .by("cluster", decode.cluster().as_str())
-        .filter(|row| decode.is_restored(row))
-        .map(|row| row.key())
-        .filter(|key| !keep.contains(key) && !live.contains(key))
-        .collect();
-    for key in &stale {
-        txn.delete(key);
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvstore::Event;
+use kvstore::{Event, Header};
 use model::ClusterName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
@@ -33,6 +33,10 @@ struct State {
     nodes_back: Option<Instant>,
     /// When a list of the nodes was last requested.
     nodes_asked: Option<Instant>,
+    /// The store of the rows that were restored from disk.
+    restored_from: Option<Header>,
+    /// How far each resource has been read; `None` while its table may have rows that the store lacks.
+    positions: BTreeMap<&'static str, Option<Header>>,
 }
 
 #[derive(Default, Clone, Copy)]
@@ -135,6 +139,27 @@ impl StoreHealth {
         if listed {
             prefix.last_list = Some(now);
         }
+    }
+
+    pub(crate) fn handle_restored(&self, position: Option<Header>) {
+        self.state.lock().restored_from = position;
+    }
+
+    /// Whether a store at this position cannot be that of the restored rows. A wiped etcd has its former cluster id.
+    pub(crate) fn is_unknown(&self, position: Option<Header>) -> bool {
+        let Some(former) = self.state.lock().restored_from else { return false };
+        position.is_none_or(|now| now.cluster_id != former.cluster_id || now.revision < former.revision)
+    }
+
+    pub(crate) fn handle_position(&self, resource: &'static str, position: Option<Header>) {
+        self.state.lock().positions.insert(resource, position);
+    }
+
+    /// The latest position, if the rows of all resources are of one store.
+    pub(crate) fn position(&self) -> Option<Header> {
+        let positions: Vec<Header> = self.state.lock().positions.values().copied().collect::<Option<_>>()?;
+        let latest = *positions.iter().max_by_key(|position| position.revision)?;
+        positions.iter().all(|position| position.cluster_id == latest.cluster_id).then_some(latest)
     }
 
     /// A list contained all nodes that we knew.

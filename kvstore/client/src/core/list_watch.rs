@@ -35,7 +35,7 @@ pub use self::guard::{Limits, Violation};
 use self::known::Known;
 use self::listing::Listing;
 use super::pages::Pages;
-use crate::{Cause, Error, KeyValue, Range, RangeResult, Revision};
+use crate::{Cause, Error, Header, KeyValue, Range, RangeResult, Revision};
 
 /// It begins as Cilium's does, but ends far below its minute, so that a store that returns is followed within seconds. A
 /// refused connection costs the store nothing.
@@ -262,6 +262,11 @@ impl ListWatch {
         }
         let pause = guard.violated(violation, self.known.size(), jitter);
         self.state = State::Waiting { until: now + pause, next: Next::List };
+    }
+
+    /// The store that is followed, and the revision up to which it has been read. `None` until that store is listed.
+    pub fn position(&self) -> Option<Header> {
+        self.store.as_ref().map(|store| Header { cluster_id: store.cluster_id, revision: store.revision })
     }
 
     /// Whether an open watch is still needed.

@@ -5,6 +5,8 @@
 #[path = "../../../../kvstore/client/tests/it/server.rs"]
 mod server;
 
+mod restart;
+
 use std::future::Future;
 use std::pin::Pin;
 use std::sync::Arc;

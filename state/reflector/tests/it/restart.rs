@@ -1,0 +1,108 @@
+//! A process that starts from saved rows, while its store has been replaced.
+
+use std::path::Path;
+
+use reflector::{keep_position, save};
+use tokio::time::sleep;
+
+use super::*;
+
+const KEYS: [(&str, &str); 3] = [
+    ("cilium/state/nodes/v1/east/late", r#"{"Name":"late","Cluster":"east","ClusterID":1}"#),
+    ("cilium/state/identities/v1/id/65537", "k8s:app=a;"),
+    ("cilium/state/ip/v1/default/10.1.0.1", r#"{"IP":"10.1.0.1","ID":65537}"#),
+];
+const MINUTE: Duration = Duration::from_secs(60);
+
+/// One run of a process: it starts from the folder, and leaves its rows there.
+async fn run(fake: &Fake, folder: &Path, story: impl AsyncFnOnce(&Bench)) {
+    let bench = Bench::new(Arc::new(fake.clone()));
+    restore(folder, &bench.nodes.0).unwrap();
+    restore(folder, &bench.identities.0).unwrap();
+    restore(folder, &bench.ips.0).unwrap();
+    let import = bench.import();
+    let layout = ClusterIdLayout::Max255;
+    let tasks: [Task; 5] = [
+        Box::pin(keep_position(folder, Arc::clone(&import.health))),
+        Box::pin(import.clone().heartbeat()),
+        Box::pin(import.clone().nodes(id(), None, bench.nodes.0.clone())),
+        Box::pin(import.clone().identities(id(), layout, bench.identities.0.clone())),
+        Box::pin(import.ips(id(), layout, bench.ips.0.clone())),
+    ];
+    with(tasks, story(&bench)).await;
+    save(folder, &bench.nodes.1).unwrap();
+    save(folder, &bench.identities.1).unwrap();
+    save(folder, &bench.ips.1).unwrap();
+}
+
+/// Checks the numbers of nodes, identities and addresses after a minute, and that of the alarms.
+async fn check(bench: &Bench, rows: [usize; 3], alarms: usize) {
+    sleep(MINUTE).await;
+    let found = [bench.nodes.1.snapshot().len(), bench.identities.1.snapshot().len(), bench.ips.1.snapshot().len()];
+    assert_eq!((found, bench.alarms.1.snapshot().len()), (rows, alarms));
+}
+
+async fn put_all(bench: &Bench) {
+    for (key, value) in KEYS {
+        bench.put(key, value).await;
+    }
+    check(bench, [1, 1, 1], 0).await;
+}
+
+async fn after_a_first_run() -> (Fake, tempfile::TempDir) {
+    let fake = Fake::new();
+    let folder = tempfile::tempdir().unwrap();
+    run(&fake, folder.path(), put_all).await;
+    (fake, folder)
+}
+
+/// The first agent at an empty store deleted its routes to all other nodes, and said that it was OK.
+#[tokio::test(start_paused = true)]
+async fn rows_stay_until_their_writer_is_back_also_through_a_second_restart() {
+    for keeps_its_id in [true, false] {
+        let (fake, folder) = after_a_first_run().await;
+        fake.wipe(keeps_its_id);
+        run(&fake, folder.path(), async |bench| check(bench, [1, 1, 1], 3).await).await;
+        run(&fake, folder.path(), async |bench| {
+            check(bench, [1, 1, 1], 3).await;
+            put_all(bench).await;
+            assert!(bench.ips.1.snapshot().iter().all(|row| row.origin.source == Source::Kvstore));
+        })
+        .await;
+
+        // This store is known now, so what it lacks was deleted.
+        for (key, _) in KEYS {
+            fake.delete(key.into()).await.unwrap();
+        }
+        run(&fake, folder.path(), async |bench| check(bench, [0, 0, 0], 0).await).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn what_the_nodes_do_not_write_again_leaves_soon_after_they_are_back() {
+    let (fake, folder) = after_a_first_run().await;
+    fake.wipe(true);
+    run(&fake, folder.path(), async |bench| {
+        check(bench, [1, 1, 1], 3).await;
+        let (key, node) = KEYS[0];
+        bench.put(key, node).await;
+        check(bench, [1, 0, 0], 0).await;
+    })
+    .await;
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_node_that_does_not_return_leaves_after_a_lease_of_heartbeats() {
+    let (fake, folder) = after_a_first_run().await;
+    fake.wipe(true);
+    run(&fake, folder.path(), async |bench| {
+        check(bench, [1, 1, 1], 3).await;
+        for _ in 0..15 {
+            assert_eq!(bench.nodes.1.snapshot().len(), 1);
+            bench.put("cilium/.heartbeat", "now").await;
+            sleep(MINUTE).await;
+        }
+        check(bench, [0, 0, 0], 0).await;
+    })
+    .await;
+}
