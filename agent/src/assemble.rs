@@ -123,6 +123,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
         tasks,
         ready,
         &tables.readers(),
+        objects.clone(),
         Arc::clone(&store.client),
         store.standing.clone(),
         status.clone(),

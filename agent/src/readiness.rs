@@ -17,6 +17,7 @@ pub(crate) fn start(
     tasks: &Tasks,
     readiness: &Readiness,
     tables: &Readers,
+    objects: k8s::Source,
     store: Arc<Client>,
     mut standing: watch::Receiver<Standing>,
     datapath: watch::Receiver<Status>,
@@ -36,6 +37,8 @@ pub(crate) fn start(
     let services = tables.services.clone();
     tasks.spawn_finite("ready-k8s", async move {
         services.wait_for(Snapshot::is_initialised).await;
+        // A rollout must stop at an agent that runs only on the objects of its predecessor.
+        objects.listed().await;
         ready.ready();
     });
     let ready = readiness.condition("datapath");

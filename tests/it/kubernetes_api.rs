@@ -60,6 +60,7 @@ fn agents_follow_a_kubernetes_api_server_and_outlive_it() {
         .stage_mut("ranges", source::nodes_have_the_ranges_of_their_objects)
         .stage_mut("objects", source::objects_take_effect)
         .stage_mut("outage", source::an_outage_changes_nothing)
+        .stage_mut("restart in an outage", source::an_agent_that_restarts_in_an_outage_goes_on)
         .stage_mut("restore", source::a_restored_api_server_deletes_nothing_and_is_followed)
         .run();
 }

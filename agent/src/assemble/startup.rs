@@ -52,6 +52,7 @@ impl Startup {
         let of_bgp = args.bgp.enable_bgp_control_plane.then(|| k8s::WatchedKind::of_bgp_agent(&own.name));
         let kinds = kinds.chain(of_bgp.into_iter().flatten());
         let objects = k8s::Source::open(&args.api_server, manifests, kinds.collect()).await?;
+        let objects = objects.with_journal(Arc::clone(&own.boot_id));
         let cni_file = cni_configuration::File::of(&args)?;
         Ok(Self { args, own, layout, ranges, are_ranges_saved, objects, cni_file, held })
     }

@@ -183,6 +183,7 @@ impl Driver {
         inputs.objects.snapshot().is_initialised()
             && inputs.node_objects.snapshot().is_initialised()
             && inputs.pools.snapshot().is_initialised()
+            && inputs.secrets.snapshot().is_initialised()
             && frontends.is_initialised()
             && kernel.frontends_revision >= frontends.revision()
             && (kernel.pruned || kernel.policy_revision > 0)

@@ -1,5 +1,9 @@
 //! The task that follows the objects of a source.
 
+use std::sync::Arc;
+
+use tokio::sync::watch;
+
 use crate::ParseOptions;
 use crate::api_objects::{self, ApiServer};
 use crate::api_server::{ApiServerOptions, Connection, ConnectionError, WatchedKind};
@@ -91,7 +95,25 @@ impl Source {
             return Err(SourceError::Both);
         }
         let connection = Connection::open(options).await?;
-        Ok(Self::ApiServer(Box::new(ApiServer { connection, kinds, copies: manifests.copies })))
+        let is_listed = watch::Sender::new(false);
+        let server = ApiServer { connection, kinds, copies: manifests.copies, boot_id: None, is_listed };
+        Ok(Self::ApiServer(Box::new(server)))
+    }
+
+    /// Keeps a journal of the API server's objects, from which the next process of this boot starts if that server is away.
+    #[must_use]
+    pub fn with_journal(mut self, boot_id: Arc<str>) -> Self {
+        if let Self::ApiServer(server) = &mut self {
+            server.boot_id = Some(boot_id);
+        }
+        self
+    }
+
+    /// Waits until the API server, if there is one, has listed all kinds. Until then the tables may be those of the journal.
+    pub async fn listed(&self) {
+        if let Self::ApiServer(server) = self {
+            server.is_listed.subscribe().wait_for(|is_listed| *is_listed).await.ok();
+        }
     }
 
     /// The connection to the API server, if the objects come from one.

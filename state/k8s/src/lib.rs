@@ -31,6 +31,7 @@ mod files;
 mod finding;
 mod generated;
 mod identity_mode;
+mod journal;
 mod json;
 mod kinds;
 mod kubeconfig;

@@ -24,6 +24,10 @@ type Wanted = watch::Receiver<BTreeSet<SecretName>>;
 
 /// Keeps a row for each wanted Secret, from when it is known whether it exists. Runs until the future is dropped.
 pub async fn follow_secrets(source: Source, wanted: Wanted, table: Writer<Secret>) {
+    // The journal has no Secrets. Without a row, Envoy and BGP go on with what they have; with an error they would not.
+    let announced = table.announce("k8s");
+    source.listed().await;
+    announced.done();
     match source {
         Source::ApiServer(server) => follow_secrets_at(server.connection, wanted, table).await,
         Source::Manifests(manifests) => from_directory(manifests.directory, wanted, table).await,

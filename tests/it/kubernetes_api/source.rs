@@ -111,6 +111,36 @@ pub(super) fn an_outage_changes_nothing(mesh: &mut Mesh) -> Result<()> {
     answers(mesh, true).context("the new pod is a friend")
 }
 
+/// Such an agent refused new sandboxes, and its kernel no longer learnt the addresses of other nodes' pods.
+pub(super) fn an_agent_that_restarts_in_an_outage_goes_on(mesh: &mut Mesh) -> Result<()> {
+    let nodes = mesh.cluster("east")?.nodes.clone();
+    start_pod(mesh, 1, "intruder", "intruder")?;
+    let target = SocketAddr::new(SERVICE_IP.parse()?, 80);
+    let intrude = |mesh: &Mesh| server::ask(mesh.pod("intruder")?, target, Duration::from_secs(1));
+    for node in &nodes {
+        mesh.agents.get_mut(&node.name).context("an agent")?.kill()?;
+    }
+    objects::delete(mesh, POLICIES, "web")?;
+    without_api_server(mesh, |mesh| {
+        for node in &nodes {
+            mesh.restart(|parts| parts.agents.get_mut(&node.name))?;
+        }
+        shows("client", || causeway(mesh, 1, "statedb show pods"))?;
+        let spec = mesh.pod("client")?.spec.clone();
+        let old_ip = mesh.pod("client")?.ipv4;
+        mesh.remove_pod("client")?;
+        mesh.add_pod("east", 1, spec)?;
+        ensure!(mesh.pod("client")?.ipv4 != old_ip, "the new sandbox has the old address");
+        answers(mesh, true).context("a new sandbox of a known pod")?;
+        ensure!(intrude(mesh).is_err(), "the last known policy is not in force");
+        ensure!(causeway(mesh, 0, "status --brief").is_err(), "the status is good without an API server");
+        Ok(())
+    })?;
+    nodes.iter().try_for_each(|node| mesh.wait_ready(node))?;
+    wait_until("the policy that was deleted meanwhile ends", WITHIN, || intrude(mesh))?;
+    apply(mesh, POLICIES, policy_for("friend")).map(drop)
+}
+
 /// A watch from a revision in the future is accepted, and stays silent.
 pub(super) fn a_restored_api_server_deletes_nothing_and_is_followed(mesh: &mut Mesh) -> Result<()> {
     objects::delete(mesh, POLICIES, "web")?;

@@ -186,6 +186,11 @@ impl WatchedKind {
         Self { namespace, fields, ..Self::built_in(kind, &["v1"], plural) }
     }
 
+    /// The kind, and the fields that select its objects.
+    pub(crate) fn selection(&self) -> String {
+        format!("{}({})", self.kind, self.fields.as_deref().unwrap_or_default())
+    }
+
     /// A field selector for at most one object, which we have the right to list.
     pub(super) fn single_object(&self) -> &str {
         // No object has this name.
