@@ -65,9 +65,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         })?;
         let second = has_voters(cluster, &[a, b, c])?;
 
-        let mut emptied = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
-        (emptied["data"], emptied["metadata"]["annotations"]["causeway/members"]) = (Value::Null, "{}".into());
-        cluster.api.request("PUT", &format!("{CORE}/{RECORD}"), Some(&emptied.to_string()))?;
+        empty_the_record(cluster)?;
         cluster.install("operator.replicas=1")?;
         ensure!(
             has_voters(cluster, &[a, b, c])? == second,
@@ -87,9 +85,13 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         has_voters(cluster, &[a, b, c])?;
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
 
-        // Three members become one, the only one moves, and the store grows again.
-        for (node_name, expected) in [(c.name, &[c][..]), (a.name, &[a]), ("", &[a, b, c])] {
+        // Three members become one, the only one moves twice, and the store grows again.
+        for (node_name, expected) in [(c.name, &[c][..]), (a.name, &[a]), (b.name, &[b]), ("", &[a, b, c])] {
             drop(placer);
+            if node_name == b.name {
+                // As after an uninstall: only the label tells where the data is.
+                empty_the_record(cluster)?;
+            }
             cluster.install(&format!("store.nodeName={node_name}"))?;
             placer = c.start("causeway-store-placer")?;
             has_voters(cluster, expected)?;
@@ -97,6 +99,13 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
+}
+
+fn empty_the_record(cluster: &Cluster) -> Result<()> {
+    let mut record = cluster.api.get(&format!("{CORE}/{RECORD}"))?;
+    record["data"] = Value::Null;
+    record["metadata"]["annotations"]["causeway/members"] = "{}".into();
+    cluster.api.request("PUT", &format!("{CORE}/{RECORD}"), Some(&record.to_string())).map(drop)
 }
 
 fn members(cluster: &Cluster) -> Result<Value> {

@@ -78,8 +78,8 @@ impl Plan<'_> {
                 let has_run = member.role.is_some() || member.origin == Origin::OwnDisk;
                 has_run && member.loss != Some(Loss::Data) && !self.has_moved_out(node)
             }
-            // After an uninstall the label tells where the data is.
-            None if self.members.is_empty() && !node.is_excluded && !node.is_leaving => {
+            // After an uninstall the label tells where the data is. An excluded node hands it over, if it runs.
+            None if self.members.is_empty() && !node.is_leaving && !(node.is_excluded && node.is_down) => {
                 self.pinned_before.map_or(!node.lacks_label, |pinned| pinned == name)
             }
             None => false,
