@@ -16,8 +16,9 @@ use super::losses::Loss;
 use crate::commands::defaults::Installed;
 use crate::commands::defaults::changes::{self, Options};
 
-const SEVERAL_MEMBERS: &str = "0.2.0 cannot read the data of a store that has had several members. Its pod then fails until you \
-    remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels wait until then";
+const NEWER_STORE: &str = "0.2.0 cannot read the data of a store that has moved to another node or has had several members. Its pod \
+    then fails until you remove /var/lib/causeway-store/data on its node. The agents write their state again; pods with new labels \
+    wait until then";
 
 const ENVOYS_USUAL_PORT: &str = "9964";
 
@@ -49,7 +50,7 @@ impl Plan {
             Some(release) => {
                 release.check().await?;
                 losses.extend(last_step::warning(cluster, release, target).await?);
-                all_values(release, installed.defaults, target, &mut losses)?
+                all_values(&release.values, target, &mut losses)?
             }
             None => values_to_add(requests.as_ref(), target, &mut losses),
         };
@@ -118,8 +119,8 @@ fn present_methods(requests: Option<&Value>) -> Value {
 }
 
 /// Those of the release, without what `target` cannot follow.
-fn all_values(release: &Release, present: Defaults, target: Defaults, losses: &mut Vec<Loss>) -> Result<Value> {
-    let mut values = release.values.clone();
+fn all_values(given: &Value, target: Defaults, losses: &mut Vec<Loss>) -> Result<Value> {
+    let mut values = given.clone();
     losses.extend(unread::losses(&values, target)?);
     losses.extend(extra_options::remove_refused(&mut values, target));
     if target != Defaults::V0_2 {
@@ -131,10 +132,12 @@ fn all_values(release: &Release, present: Defaults, target: Defaults, losses: &m
             "These values are turned off, and no upgrade turns them on again: {turned_off}"
         )));
     }
-    let members = values.pointer_mut("/store/members").map(|given| std::mem::replace(given, json!(1)));
-    // A store that has shrunk again does not show it, so only one that could never grow is safe.
-    if present != Defaults::V0_2 || members.is_some_and(|given| given != 1) {
-        losses.push(Loss::other(SEVERAL_MEMBERS));
+    if let Some(members) = values.pointer_mut("/store/members") {
+        *members = json!(1);
+    }
+    // No value shows that a store has moved, or has shrunk again.
+    if values["etcd"]["enabled"] != true {
+        losses.push(Loss::other(NEWER_STORE));
     }
     Ok(values)
 }
@@ -146,7 +149,7 @@ fn values_to_add(requests: Option<&Value>, target: Defaults, losses: &mut Vec<Lo
     if target == Defaults::V0_2 {
         values::turn_all_off(&mut values);
         values::set(&mut values, "store.members", json!(1));
-        losses.push(Loss::other(SEVERAL_MEMBERS));
+        losses.push(Loss::other(NEWER_STORE));
         // `kubectl apply` creates hooks at once, and that of 0.2.0 cleans a node as soon as its agent restarts.
         values::set(&mut values, "cni.uninstall", json!(false));
         values::set(&mut values, "store.uninstall", json!(false));
@@ -191,4 +194,22 @@ async fn keep_authorities(cluster: &Cluster) -> Result<()> {
         cluster.request("PATCH", &path, Some(("application/merge-patch+json", &patch))).await?;
     }
     Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The store had moved, 0.2.0 could not read its data, and nothing had said so.
+    #[test]
+    fn the_loss_of_the_stores_data_is_announced_also_for_one_member() {
+        let announces = |values: Value, target| {
+            let mut losses = Vec::new();
+            all_values(&values, target, &mut losses).unwrap();
+            losses.contains(&Loss::other(NEWER_STORE))
+        };
+        assert!(announces(json!({"defaultsOf": "0.2.0", "store": {"nodeName": "b"}}), Defaults::V0_2));
+        assert!(!announces(json!({"etcd": {"enabled": true}}), Defaults::V0_2));
+        assert!(!announces(json!({}), Defaults::V0_3));
+    }
 }
