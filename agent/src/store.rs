@@ -61,6 +61,7 @@ pub(crate) async fn start(
         freshness: reflector::Freshness::default(),
     };
     reflector::observe_alarms(tables.alarms.read.clone(), registry);
+    tasks.spawn("store-positions", reflector::keep_positions(&snapshots::folder(args), reports.freshness.clone()));
     let place = Cluster { layout, ..args.own.of_store(args.kvstore_lease_ttl) };
     let mut cluster = ClusterStore::open(tasks, Arc::clone(&client) as _, place, &reports);
     registration::inherit_lease(&cluster.leases, own, &registration::id(&args.lib_dir)?);
@@ -72,9 +73,6 @@ pub(crate) async fn start(
     tasks.spawn("foreign-writes", foreign_writes::run(exporter.foreign_writes(), tables.alarms.write.clone()));
     tasks.spawn("export", exporter.clone().run(exports.clone()));
     let standing = publish_own(tasks, args, own, tables, &cluster, keys)?;
-
-    let position = reflector::keep_position(&snapshots::folder(args), Arc::clone(&cluster.import.health));
-    tasks.spawn("store-position", position);
 
     // The imports tell the exporter when somebody else changes or deletes this agent's keys.
     cluster.import.exporter = Some(exporter);

@@ -19,6 +19,7 @@ fn agents_die_and_come_back_without_a_packet_lost_or_let_through() {
     delete_that_was_not_answered(&mut demo).expect("a delete that was noted while the agent ran is carried out");
     start_without_store(&mut demo).expect("an agent starts without etcd");
     start_at_an_empty_store(&mut demo).expect("the first agent at an empty store keeps the other node");
+    start_at_an_empty_remote_store(&mut demo).expect("an agent keeps another cluster whose store is empty");
 }
 
 fn restarts(demo: &mut Demo) -> Result<()> {
@@ -143,27 +144,53 @@ fn start_at_an_empty_store(demo: &mut Demo) -> Result<()> {
     demo.expect("client-a", "echo-b", false, true)?;
     let allowed = Flow::start("client-a", demo.pod("client-a")?, demo.pod("echo-b")?, false, 9301, 100)?;
     let forbidden = Flow::start("intruder-a", demo.pod("intruder-a")?, demo.pod("echo-b")?, false, 9303, 100)?;
-    for name in ["east-1", "east-2"] {
-        demo.mesh.agents.get_mut(name).context("the node has an agent")?.stop()?;
-    }
-    let (store, ledger) = demo.mesh.store("east")?;
-    store.kill()?;
-    store.wipe()?;
-    store.restart(ledger)?;
+    wipe_store_without(demo, "east", &["east-1", "east-2"])?;
 
     demo.mesh.restart(|parts| parts.agents.get_mut("east-2"))?;
     demo.mesh.wait_ready(&first)?;
     first.wait_for_kernel("ipcache")?;
     demo.expect("client-a", "echo-b", false, true).context("the other agent is late")?;
-    let alarms = |demo: &Demo| demo.mesh.causeway(&first, &["statedb", "show", "alarms"]);
-    ensure!(alarms(demo)?.contains("east/nodes/store-unknown"), "nothing says that the store lacks a node");
+    lacks_nodes(demo, "east-2", "east", true)?;
 
     demo.mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
-    wait_until("the node is back", SETTLE, || {
-        let alarms = alarms(demo)?;
-        ensure!(!alarms.contains("east/nodes/store-unknown"), "{alarms}");
-        Ok(())
-    })?;
+    wait_until("the node is back", SETTLE, || lacks_nodes(demo, "east-2", "east", false))?;
     allowed.stop()?.check_all_delivered()?;
     forbidden.stop()?.check_none_delivered()
+}
+
+fn start_at_an_empty_remote_store(demo: &mut Demo) -> Result<()> {
+    demo.expect("client-a", "echo-w", false, true)?;
+    let flow = Flow::start("client-a", demo.pod("client-a")?, demo.pod("echo-w")?, false, 9301, 100)?;
+    // An operator that sees the wipe withholds the cluster's configuration, and then nobody reads the store.
+    demo.mesh.operators.get_mut("west").context("the cluster has an operator")?.stop()?;
+    wipe_store_without(demo, "west", &["east-1", "west-1", "west-2"])?;
+
+    demo.mesh.restart(|parts| parts.operators.get_mut("west"))?;
+    demo.mesh.restart(|parts| parts.agents.get_mut("east-1"))?;
+    wait_until("the agent has read the empty store", SETTLE, || lacks_nodes(demo, "east-1", "west", true))?;
+    demo.mesh.node("east-1")?.wait_for_kernel("ipcache")?;
+    demo.expect("client-a", "echo-w", false, true).context("the other cluster's agents are late")?;
+
+    for name in ["west-1", "west-2"] {
+        demo.mesh.restart(|parts| parts.agents.get_mut(name))?;
+    }
+    wait_until("the nodes are back", SETTLE, || lacks_nodes(demo, "east-1", "west", false))?;
+    flow.stop()?.check_all_delivered()
+}
+
+fn wipe_store_without(demo: &mut Demo, cluster: &str, agents: &[&str]) -> Result<()> {
+    for name in agents {
+        demo.mesh.agents.get_mut(*name).context("the node has an agent")?.stop()?;
+    }
+    let (store, ledger) = demo.mesh.store(cluster)?;
+    store.kill()?;
+    store.wipe()?;
+    store.restart(ledger)
+}
+
+/// Checks whether the agent of `node` says that the store of `cluster` lacks nodes.
+fn lacks_nodes(demo: &Demo, node: &str, cluster: &str, expected: bool) -> Result<()> {
+    let alarms = demo.mesh.causeway(demo.mesh.node(node)?, &["statedb", "show", "alarms"])?;
+    ensure!(alarms.contains(&format!("{cluster}/nodes/store-unknown")) == expected, "the alarms are {alarms}");
+    Ok(())
 }

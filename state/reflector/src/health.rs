@@ -9,12 +9,18 @@ use model::ClusterName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::positions::{Positions, is_same_store};
+
 /// The nodes are listed at most this often on request: each list is work for the store.
 const ASK: Duration = Duration::from_secs(10);
 
 /// The stores of a process by cluster, for status and metrics.
 #[derive(Clone, Default)]
-pub struct Freshness(Arc<Mutex<BTreeMap<ClusterName, Arc<StoreHealth>>>>);
+pub struct Freshness {
+    stores: Arc<Mutex<BTreeMap<ClusterName, Arc<StoreHealth>>>>,
+    /// The stores that the rows were last known to come from.
+    positions: Arc<Mutex<Positions>>,
+}
 
 /// What is known of one store's liveness; shared by its imports.
 pub struct StoreHealth {
@@ -75,24 +81,44 @@ pub struct SourceAge {
 impl Freshness {
     /// The health of a cluster's store; made when it is first asked for.
     pub fn store(&self, cluster: &ClusterName, lease_ttl: Duration) -> Arc<StoreHealth> {
-        let mut stores = self.0.lock();
-        Arc::clone(stores.entry(cluster.clone()).or_insert_with(|| StoreHealth::new(lease_ttl)))
+        let restored_from = self.positions.lock().get(cluster).copied();
+        let mut stores = self.stores.lock();
+        let health = stores.entry(cluster.clone()).or_insert_with(|| {
+            let health = StoreHealth::new(lease_ttl);
+            health.state.lock().restored_from = restored_from;
+            health
+        });
+        Arc::clone(health)
     }
 
     /// The cluster is no longer followed.
     pub fn remove(&self, cluster: &ClusterName) {
-        self.0.lock().remove(cluster);
+        self.stores.lock().remove(cluster);
+        self.positions.lock().remove(cluster);
+    }
+
+    /// Call it before the health of any store is asked for.
+    pub(crate) fn handle_restored(&self, positions: Positions) {
+        *self.positions.lock() = positions;
+    }
+
+    /// For each cluster, the last position at which all its rows were of one store.
+    pub(crate) fn positions(&self) -> Positions {
+        let stores = self.stores.lock();
+        let mut positions = self.positions.lock();
+        positions.extend(stores.iter().filter_map(|(cluster, store)| Some((cluster.clone(), store.position()?))));
+        positions.clone()
     }
 
     /// How long ago the last heartbeat of each cluster was; clusters without one are left out.
     pub fn heartbeats(&self, now: Instant) -> Vec<(ClusterName, Duration)> {
-        let stores = self.0.lock();
+        let stores = self.stores.lock();
         stores.iter().filter_map(|(cluster, store)| Some((cluster.clone(), store.heartbeat_age(now)?))).collect()
     }
 
     /// Every followed prefix, by cluster.
     pub fn ages(&self, now: Instant) -> Vec<SourceAge> {
-        let stores = self.0.lock();
+        let stores = self.stores.lock();
         stores.iter().flat_map(|(cluster, store)| store.ages(now, cluster)).collect()
     }
 }
@@ -141,14 +167,10 @@ impl StoreHealth {
         }
     }
 
-    pub(crate) fn handle_restored(&self, position: Option<Header>) {
-        self.state.lock().restored_from = position;
-    }
-
-    /// Whether a store at this position cannot be that of the restored rows. A wiped etcd has its former cluster id.
+    /// Whether a store at this position cannot be that of the restored rows.
     pub(crate) fn is_unknown(&self, position: Option<Header>) -> bool {
         let Some(former) = self.state.lock().restored_from else { return false };
-        position.is_none_or(|now| now.cluster_id != former.cluster_id || now.revision < former.revision)
+        !position.is_some_and(|now| is_same_store(now, former))
     }
 
     pub(crate) fn handle_position(&self, resource: &'static str, position: Option<Header>) {
@@ -156,7 +178,7 @@ impl StoreHealth {
     }
 
     /// The latest position, if the rows of all resources are of one store.
-    pub(crate) fn position(&self) -> Option<Header> {
+    fn position(&self) -> Option<Header> {
         let positions: Vec<Header> = self.state.lock().positions.values().copied().collect::<Option<_>>()?;
         let latest = *positions.iter().max_by_key(|position| position.revision)?;
         positions.iter().all(|position| position.cluster_id == latest.cluster_id).then_some(latest)

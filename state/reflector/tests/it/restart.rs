@@ -2,7 +2,7 @@
 
 use std::path::Path;
 
-use reflector::{keep_position, save};
+use reflector::{keep_positions, save};
 use tokio::time::sleep;
 
 use super::*;
@@ -20,10 +20,12 @@ async fn run(fake: &Fake, folder: &Path, story: impl AsyncFnOnce(&Bench)) {
     restore(folder, &bench.nodes.0).unwrap();
     restore(folder, &bench.identities.0).unwrap();
     restore(folder, &bench.ips.0).unwrap();
-    let import = bench.import();
+    let freshness = Freshness::default();
+    let positions = keep_positions(folder, freshness.clone());
+    let import = Import { health: freshness.store(&cluster(), 15 * MINUTE), ..bench.import() };
     let layout = ClusterIdLayout::Max255;
     let tasks: [Task; 5] = [
-        Box::pin(keep_position(folder, Arc::clone(&import.health))),
+        Box::pin(positions),
         Box::pin(import.clone().heartbeat()),
         Box::pin(import.clone().nodes(id(), None, bench.nodes.0.clone())),
         Box::pin(import.clone().identities(id(), layout, bench.identities.0.clone())),
