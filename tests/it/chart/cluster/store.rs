@@ -85,17 +85,41 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         has_voters(cluster, &[a, b, c])?;
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
 
-        // Three members become one, the only one moves twice, and the store grows again.
-        for (node_name, expected) in [(c.name, &[c][..]), (a.name, &[a]), (b.name, &[b]), ("", &[a, b, c])] {
+        // Three members become one, and the only one moves.
+        for machine in [c, a] {
             drop(placer);
-            if node_name == b.name {
-                // As after an uninstall: only the label tells where the data is.
-                empty_the_record(cluster)?;
-            }
-            cluster.install(&format!("store.nodeName={node_name}"))?;
+            cluster.install(&format!("store.nodeName={}", machine.name))?;
             placer = c.start("causeway-store-placer")?;
-            has_voters(cluster, expected)?;
+            has_voters(cluster, &[machine])?;
         }
+
+        // The next move is from a cordoned node, and is interrupted by an uninstall before the new member has started.
+        drop(placer);
+        pods[1] = None;
+        let cordon = |is_cordoned: bool| {
+            let mut node = cluster.api.get(&format!("{NODES}/{}", a.name))?;
+            node["spec"]["unschedulable"] = is_cordoned.into();
+            cluster.api.request("PUT", &format!("{NODES}/{}", a.name), Some(&node.to_string()))
+        };
+        cordon(true)?;
+        cluster.install(&format!("store.nodeName={}", b.name))?;
+        placer = c.start("causeway-store-placer")?;
+        wait_until("the new member's node is labelled", SETTLE, || {
+            ensure!(cluster.api.get(&format!("{NODES}/{}", b.name))?["metadata"]["labels"]["causeway/store"] == "true");
+            Ok(())
+        })?;
+        drop(placer);
+        empty_the_record(cluster)?;
+        placer = c.start("causeway-store-placer")?;
+        pods[1] = Some(b.start("causeway-store")?);
+        has_voters(cluster, &[b])?;
+
+        // The store grows again.
+        drop(placer);
+        cordon(false)?;
+        cluster.install("store.nodeName=")?;
+        let _placer = c.start("causeway-store-placer")?;
+        has_voters(cluster, &[a, b, c])?;
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))

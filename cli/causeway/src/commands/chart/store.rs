@@ -17,6 +17,6 @@ mod record;
 mod serve;
 mod workload;
 
-pub(crate) use node::LABEL;
+pub(crate) use node::{LABEL, LEARNER};
 pub(crate) use placer::Placer;
 pub(crate) use serve::Serve;

@@ -6,6 +6,8 @@ use serde_json::Value;
 
 /// The label that the store's pods select.
 pub(crate) const LABEL: &str = "causeway/store";
+/// Beside that, on the node of a member that may not have the data yet. It outlives the record.
+pub(crate) const LEARNER: &str = "causeway/store-learner";
 pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 
 /// By name.
@@ -22,6 +24,7 @@ pub(super) struct Node {
     pub(super) is_worker: bool,
     pub(super) lacks_label: bool,
     pub(super) lacks_pod: bool,
+    pub(super) has_learner: bool,
 }
 
 /// Which Nodes may have a member
@@ -49,6 +52,7 @@ impl Node {
             is_worker: labels[CONTROL_PLANE].is_null(),
             lacks_label: labels[LABEL] != "true",
             lacks_pod: !has_pod,
+            has_learner: labels[LEARNER] == "true",
         }
     }
 

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, bail};
 use k8s::Connection;
 use serde_json::Value;
 
@@ -94,7 +94,11 @@ impl Placer {
         if !members.is_empty() {
             workload.update(members, &nodes, &Plan { members, ..plan }.labelled()).await?;
         }
-        next.map(drop)
+        next?;
+        match &self.selector.only_node {
+            Some(name) if !nodes.contains_key(name) => bail!("store.nodeName is {name}, and there is no such Node"),
+            _ => Ok(()),
+        }
     }
 
     async fn next(&self, plan: &Plan<'_>) -> Result<Members> {

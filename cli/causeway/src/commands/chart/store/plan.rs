@@ -2,7 +2,7 @@
 //!
 //! A member stays where it is while its Node exists, also if that is down or cordoned. It is replaced when its Node is deleted,
 //! when it has lost its data or address, or when a drain has evicted it and another node can take it. From a node that the chart's
-//! values exclude, it leaves when other members have its data.
+//! values exclude, it leaves when other members have its data. So it does from a cordoned node if the store cannot do without it.
 
 use std::collections::BTreeSet;
 
@@ -23,6 +23,9 @@ pub(super) struct Plan<'a> {
     pub(super) is_silent: bool,
 }
 
+/// So many members have no majority without each of them.
+const FEW: usize = 2;
+
 impl Plan<'_> {
     /// The members of the next step, for a store that works.
     pub(super) fn next(&self) -> Members {
@@ -33,7 +36,7 @@ impl Plan<'_> {
             return next;
         }
         let free = self.free_nodes();
-        let allowed = next.keys().filter(|name| !self.nodes[*name].is_excluded).count();
+        let allowed = next.keys().filter(|name| !self.must_leave(&self.nodes[*name])).count();
         // An even number survives no more losses than the odd one below it.
         let wanted = (self.limit.min(allowed + free.len()).saturating_sub(1)) | 1;
         let added = free.into_iter().take(wanted.saturating_sub(next.len()));
@@ -48,7 +51,7 @@ impl Plan<'_> {
         // A voter is the worst only when there is no learner, so it stays until those who take its place can vote.
         let worst = self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.nodes[*name]));
         if let Some((name, _)) = worst
-            && (allowed > self.limit || self.nodes[name].is_excluded)
+            && (allowed > self.limit || self.must_leave(&self.nodes[name]))
             && next.len() > 1
         {
             next.remove(name);
@@ -59,7 +62,7 @@ impl Plan<'_> {
     /// A voter that must leave waits for the learners, so these cannot wait for an odd number.
     pub(super) fn promotion(&self) -> Promotion {
         let mut voters = self.members.iter().filter(|(_, member)| member.is_voter());
-        let must_leave = voters.any(|(name, _)| self.nodes.get(name).is_some_and(|node| node.is_excluded));
+        let must_leave = voters.any(|(name, _)| self.nodes.get(name).is_some_and(|node| self.must_leave(node)));
         if must_leave { Promotion::All } else { Promotion::ToOddNumber }
     }
 
@@ -78,8 +81,8 @@ impl Plan<'_> {
                 let has_run = member.role.is_some() || member.origin == Origin::OwnDisk;
                 has_run && member.loss != Some(Loss::Data) && !self.has_moved_out(node)
             }
-            // After an uninstall the label tells where the data is. An excluded node hands it over, if it runs.
-            None if self.members.is_empty() && !node.is_leaving && !(node.is_excluded && node.is_down) => {
+            // After an uninstall the labels tell where the data is. A member that must leave hands it over, if its node runs.
+            None if self.members.is_empty() && !node.has_learner && !(self.must_leave(node) && node.is_down) => {
                 self.pinned_before.map_or(!node.lacks_label, |pinned| pinned == name)
             }
             None => false,
@@ -98,6 +101,9 @@ impl Plan<'_> {
     /// The nodes on which the scheduler may put a pod. A member that is evicted from a cordoned node does not return, so that the
     /// disruption budget holds up the next drain, unless the store would stop without it.
     pub(super) fn labelled(&self) -> BTreeSet<&String> {
+        if self.members.len() <= FEW {
+            return self.members.keys().collect();
+        }
         let is_leaving = |name: &&String| self.nodes.get(*name).is_none_or(|node| node.is_leaving);
         let spared = self.members.values().filter(|member| member.is_voter()).count().saturating_sub(1) / 2;
         let mut leaving: Vec<_> = self.members.keys().filter(is_leaving).collect();
@@ -112,11 +118,19 @@ impl Plan<'_> {
         member.loss.is_some() || self.has_moved_out(node) || (node.is_down && has_nothing && self.has_replacement())
     }
 
+    /// Whether the member of this node is to hand its data over.
+    fn must_leave(&self, node: &Node) -> bool {
+        node.is_excluded || (node.is_leaving && self.members.len() <= FEW)
+    }
+
     /// Whether a member is gone from its node before another one could take its data.
     fn has_moved_out(&self, node: &Node) -> bool {
-        let is_drained = node.is_leaving && node.lacks_pod;
-        let is_given_up = node.is_excluded && self.members.len() == 1 && self.is_silent;
-        (is_drained || is_given_up) && self.has_replacement()
+        let is_given_up = self.is_silent && self.must_leave(node);
+        match self.members.len() {
+            1 => is_given_up && (node.is_excluded || node.is_down) && self.has_replacement(),
+            FEW => is_given_up && node.is_down,
+            _ => node.is_leaving && node.lacks_pod && self.has_replacement(),
+        }
     }
 
     fn has_replacement(&self) -> bool {

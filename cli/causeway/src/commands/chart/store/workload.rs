@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use k8s::Connection;
 use serde_json::json;
 
-use super::node::{LABEL, Nodes};
+use super::node::{LABEL, LEARNER, Nodes};
 use super::record::Members;
 
 const NAME: &str = "causeway-store";
@@ -39,13 +39,19 @@ impl<'a> Workload<'a> {
 
     pub(super) async fn update(&self, members: &Members, nodes: &Nodes, labelled: &BTreeSet<&String>) -> Result<()> {
         let Self { connection, namespace, .. } = self;
-        for (name, node) in nodes.iter().filter(|(name, node)| labelled.contains(name) == node.lacks_label) {
-            let patch = json!({"metadata": {"labels": {LABEL: node.lacks_label.then_some("true")}}});
+        for (name, node) in nodes {
+            let gets_store = labelled.contains(name);
+            let is_learner = gets_store && members.get(name).is_some_and(|member| !member.is_voter());
+            if gets_store != node.lacks_label && is_learner == node.has_learner {
+                continue;
+            }
+            let labels = json!({LABEL: gets_store.then_some("true"), LEARNER: is_learner.then_some("true")});
+            let patch = json!({"metadata": {"labels": labels}});
             connection
                 .patch(&format!("/api/v1/nodes/{name}"), &patch)
                 .await
                 .with_context(|| format!("label {name}"))?;
-            tracing::info!(node = name, gets_store = node.lacks_label, "changed the label {LABEL}");
+            tracing::info!(node = name, gets_store, is_learner, "changed the labels of the store");
         }
         // A smaller Deployment could lose any pod. So those without a member are evicted first, and their successors, which
         // find no node, are the ones to go.

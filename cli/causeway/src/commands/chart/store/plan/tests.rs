@@ -1,6 +1,6 @@
 use serde_json::json;
 
-use super::super::node::{CONTROL_PLANE, LABEL, Selector};
+use super::super::node::{CONTROL_PLANE, LABEL, LEARNER, Selector};
 use super::*;
 
 /// Each Node is a letter and words for its state. Returns the members after one step: a new one with `+`, and a founder with `!`,
@@ -12,6 +12,7 @@ fn step(limit: usize, nodes: &str) -> (String, String) {
         let (name, has) = (&words[..1], |word| words.contains(word));
         let labels = json!({
             CONTROL_PLANE: has("control").then_some(""), LABEL: has("labelled").then_some("true"),
+            LEARNER: has("joining").then_some("true"),
             "os": if has("windows") { "windows" } else { "linux" },
         });
         let object = json!({
@@ -62,7 +63,9 @@ fn one_member_founds_the_cluster_where_the_data_is() {
         (1, "a, b labelled windows down", "a!"),
         (3, "a labelled windows, b labelled", "b="),
         (3, "a control labelled, b pinned down", "b="),
-        (3, "a, b pinned cordoned", "a!"),
+        (3, "a, b pinned cordoned", "b="),
+        (3, "a, b labelled cordoned down", "a!"),
+        (1, "a labelled windows, b labelled joining", "a="),
         (3, "a founding, b, c", "a"),
         (3, "a founding down, b", "b!"),
     ]);
@@ -109,7 +112,6 @@ fn without_a_majority_one_survivor_goes_on() {
         (3, "a voter readdressed, b voter readdressed, c voter readdressed", "a="),
         (3, "a voter wiped, b voter wiped, c voter wiped", "a!"),
         (3, "a voter deleted, b, c control", "c!"),
-        (3, "a voter control drained, b, c, d", "b!"),
     ]);
 }
 
@@ -138,6 +140,14 @@ fn the_only_member_hands_its_data_over() {
         (1, "a voter windows silent, b", "b!"),
         (1, "a voter windows silent", "a"),
         (1, "a voter silent, b", "a"),
+        (1, "a voter windows down silent, b learner", "b="),
+        (1, "a voter windows silent, b learner down", "ab"),
+        (1, "a voter windows drained, b", "ab+"),
+        (3, "a voter control drained, b, c, d", "ab+"),
+        (3, "a voter control drained, b learner, c, d", "ab"),
+        (3, "a voter control cordoned, b voter, c, d", "b"),
+        (3, "a voter control drained silent, b", "ab+"),
+        (3, "a voter control drained down silent, b", "b!"),
     ]);
 }
 
@@ -148,7 +158,8 @@ fn an_evicted_member_returns_only_if_the_store_needs_it() {
         ("a voter cordoned, b voter drained, c voter", "ac"),
         ("a voter cordoned, b voter cordoned, c voter, d", "c"),
         ("a voter cordoned", "a"),
-        ("a voter cordoned control, b", ""),
+        ("a voter drained control, b", "a"),
+        ("a voter drained control, b learner, c control", "ab"),
     ] {
         assert_eq!(step(3, nodes).1, labelled, "{nodes}");
     }
