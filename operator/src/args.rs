@@ -110,7 +110,7 @@ pub struct Args {
     /// What to write there
     #[command(flatten)]
     pub kubernetes: KubernetesOptions,
-    /// Directory for state that must survive a reboot: copies of valid objects, so that one that breaks stays in force after a restart
+    /// Directory for state that must survive a reboot: copies of valid objects, and the last known nodes, addresses and identities
     /// [default: none are kept]
     #[arg(long)]
     pub lib_dir: Option<PathBuf>,

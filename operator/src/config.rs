@@ -41,6 +41,8 @@ pub struct Config {
     pub objects: k8s::Source,
     /// The file for the copy of the objects of `causeway apply`.
     pub applied_copy: Option<PathBuf>,
+    /// The folder for the last known nodes, addresses and identities.
+    pub snapshots: Option<PathBuf>,
     /// Which policies agents enforce.
     pub policy: k8s::PolicyOptions,
     /// What is done with Ingresses.
@@ -120,6 +122,8 @@ impl Config {
             global_by_default: args.clustermesh_default_global_namespace,
             objects: k8s::Source::open(&args.api_server, manifests, kinds).await?,
             applied_copy: args.lib_dir.as_ref().map(|directory| directory.join("operator-applied.json")),
+            snapshots: (args.lib_dir.as_ref())
+                .map(|directory| directory.join("operator-snapshots").join(args.own.name.as_str())),
             policy: args.policy,
             gateway: args.gateway.clone(),
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),

@@ -39,6 +39,7 @@ mod remote_clusters;
 mod service_addresses;
 mod service_imports;
 mod services;
+mod snapshots;
 mod unreachable_nodes;
 
 pub use args::{Args, default_pool};

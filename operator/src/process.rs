@@ -19,7 +19,8 @@ use crate::database::Tables;
 use crate::duties::Duties;
 use crate::leader::Election;
 use crate::{
-    Args, Config, cluster_config, kubernetes, namespaces, remote_clusters, service_imports, services, unreachable_nodes,
+    Args, Config, cluster_config, kubernetes, namespaces, remote_clusters, service_imports, services, snapshots,
+    unreachable_nodes,
 };
 
 /// Runs the process until a signal arrives or a task dies.
@@ -66,6 +67,9 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     };
 
     // The state of this cluster.
+    if let Some(folder) = &config.snapshots {
+        snapshots::keep(tasks, folder, &tables, reports.freshness.clone());
+    }
     let cluster = ClusterStore::open(tasks, store, config.own.of_store(config.lease_ttl), &reports);
     cluster.import_heartbeat();
     cluster.import_nodes(None, tables.nodes.write.clone());

@@ -1,5 +1,6 @@
 //! Traffic must continue while an agent is dead and when it starts again. A queued deletion must be carried out.
 
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::os::unix::fs::PermissionsExt;
 use std::time::Duration;
 
@@ -7,7 +8,10 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::demo::{Demo, SETTLE, policy};
 use testbed::flow::Flow;
-use testbed::wait_until;
+use testbed::{server, wait_until};
+
+const GLOBAL: (&str, &str) = ("service.cilium.io/global", "true");
+const SERVICE: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 101, 0, 77)), 80);
 
 #[test]
 fn agents_die_and_come_back_without_a_packet_lost_or_let_through() {
@@ -161,6 +165,10 @@ fn start_at_an_empty_store(demo: &mut Demo) -> Result<()> {
 fn start_at_an_empty_remote_store(demo: &mut Demo) -> Result<()> {
     demo.expect("client-a", "echo-w", false, true)?;
     let flow = Flow::start("client-a", demo.pod("client-a")?, demo.pod("echo-w")?, false, 9301, 100)?;
+    demo.mesh.add_service("west", "echo", "echo", &["10.102.0.77".to_owned()], &[GLOBAL])?;
+    demo.mesh.add_service("east", "echo", "none", &[SERVICE.ip().to_string()], &[GLOBAL])?;
+    let ask_service = |demo: &Demo| server::ask(demo.pod("client-a")?, SERVICE, Duration::from_secs(2));
+    wait_until("the other cluster answers for the Service", SETTLE, || ask_service(demo))?;
     // An operator that sees the wipe withholds the cluster's configuration, and then nobody reads the store.
     demo.mesh.operators.get_mut("west").context("the cluster has an operator")?.stop()?;
     wipe_store_without(demo, "west", &["east-1", "west-1", "west-2"])?;
@@ -170,6 +178,7 @@ fn start_at_an_empty_remote_store(demo: &mut Demo) -> Result<()> {
     wait_until("the agent has read the empty store", SETTLE, || lacks_nodes(demo, "east-1", "west", true))?;
     demo.mesh.node("east-1")?.wait_for_kernel("ipcache")?;
     demo.expect("client-a", "echo-w", false, true).context("the other cluster's agents are late")?;
+    ask_service(demo).context("the new operator exports the backends of late agents")?;
 
     for name in ["west-1", "west-2"] {
         demo.mesh.restart(|parts| parts.agents.get_mut(name))?;

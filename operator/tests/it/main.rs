@@ -101,6 +101,7 @@ impl Bench {
             certificates: Default::default(),
             global_by_default: true,
             applied_copy: None,
+            snapshots: None,
             objects: k8s::Manifests { directory: Some(self.folder.path().to_owned()), copies: None }.into(),
             kubernetes: None,
             identity: name.to_owned(),

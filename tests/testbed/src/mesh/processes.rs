@@ -20,6 +20,7 @@ impl Mesh {
         let node = &cluster.nodes[0];
         let mut words = vec![self.binaries.causeway.display().to_string(), "operator".to_owned()];
         words.extend(self.common_flags(cluster, "causeway-operator")?);
+        words.push(format!("--lib-dir={}", self.plan.dir.join(&cluster.name).join("operator").display()));
         words.extend(self.plan.operator_flags.iter().cloned());
         let log = self.plan.dir.join(&cluster.name).join("operator.log");
         let name = format!("operator of {}", cluster.name);
