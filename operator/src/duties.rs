@@ -9,7 +9,7 @@ use reflector::{ClusterStore, Exporter};
 use statedb::reconciler::{Handle, Options};
 
 use crate::database::Tables;
-use crate::{Config, exposure, identity_gc, lock_gc, node_gc, pod_ranges, service_addresses};
+use crate::{Config, exposure, identity_gc, lock_gc, node_gc, pod_ranges, service_addresses, services};
 
 /// Everything that only one operator of a cluster may do at a time.
 #[derive(Clone)]
@@ -82,13 +82,20 @@ impl Duties {
             () = self.exporter.clone().run(Handle::new(Options::default())) => {}
             () = services => {}
             () = service_exports => {}
-            () = reflector::keep_heartbeat(store(), Arc::clone(&self.cluster.leases)) => {}
+            () = self.keep_heartbeat() => {}
             () = identity_gc::run(self.identities.clone()) => {}
             () = lock_gc::run(store()) => {}
             () = self.assign_to_services() => {}
             () = node_gc::run(store(), self.identities.cluster.clone(), self.nodes_gc_interval) => {}
             () = pod_ranges::run(self.pod_ranges.clone()) => {}
         }
+    }
+
+    /// Readers take heartbeats as proof that the services which a store lacks were deleted, so an operator that does not know
+    /// its services yet writes none.
+    async fn keep_heartbeat(&self) {
+        services::exported(&self.tables.exports.read).await;
+        reflector::keep_heartbeat(Arc::clone(&self.cluster.backend), Arc::clone(&self.cluster.leases)).await;
     }
 
     /// Hands out cluster IPs and node ports. An operator without objects must not take back what another has handed out, and an

@@ -11,6 +11,14 @@ use crate::Config;
 use crate::database::Tables;
 use crate::namespaces::{self, Namespaces};
 
+/// The name under which services are a source of table `exports`.
+const SOURCE: &str = "services";
+
+/// Waits until all services were exported once.
+pub(crate) async fn exported(exports: &Reader<Export>) {
+    exports.wait_for(|rows| !rows.pending().any(|source| source == SOURCE)).await;
+}
+
 /// Follows the manifests and the backends of their services, and keeps the exports up to date. Runs until dropped.
 /// `ready` is set when every service was exported once.
 pub(crate) fn follow(
@@ -57,12 +65,12 @@ pub(crate) fn follow(
         departed: tables.departed.read.clone(),
         present: tables.present.write.clone(),
     });
-    let exported = run(Inputs {
+    let exporting = run(Inputs {
         services: tables.services.read.clone(),
         backends: tables.present.read.clone(),
         objects: tables.mesh_objects.read.clone(),
         namespaces,
-        initializer: tables.exports.write.announce("services"),
+        initializer: tables.exports.write.announce(SOURCE),
         exports: tables.exports.write.clone(),
         cluster: config.own.name.clone(),
         cluster_id: config.own.id,
@@ -76,7 +84,7 @@ pub(crate) fn follow(
             () = objects => {}
             () = selected => {}
             () = present => {}
-            () = exported => {}
+            () = exporting => {}
         }
     }
 }

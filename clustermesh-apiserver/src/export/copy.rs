@@ -47,6 +47,7 @@ impl<S: Shape> Decode for Copied<S> {
     const RESOURCE: &'static str = S::RESOURCE;
     const REFUSAL_WITHDRAWS: bool = S::REFUSAL_WITHDRAWS;
     const DELETE_HOLD: DeleteHold = S::DELETE_HOLD;
+    const IS_OF_OPERATOR: bool = S::IS_OF_OPERATOR;
     const IS_PERSISTED: bool = false;
 
     fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<Export>, KeyError> {

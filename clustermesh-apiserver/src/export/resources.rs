@@ -11,6 +11,8 @@ pub(super) trait Shape: Send + Sync + 'static {
     const DELETE_HOLD: DeleteHold;
     /// The same as `reflector::Decode::REFUSAL_WITHDRAWS`.
     const REFUSAL_WITHDRAWS: bool = false;
+    /// The same as `reflector::Decode::IS_OF_OPERATOR`.
+    const IS_OF_OPERATOR: bool = false;
 
     fn prefix(own: &Own) -> String;
 
@@ -51,6 +53,7 @@ impl Shape for Nodes {
 
 impl Shape for Services {
     const RESOURCE: &'static str = "services";
+    const IS_OF_OPERATOR: bool = true;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
 
     fn prefix(own: &Own) -> String {
@@ -60,6 +63,7 @@ impl Shape for Services {
 
 impl Shape for ServiceExports {
     const RESOURCE: &'static str = "serviceexports";
+    const IS_OF_OPERATOR: bool = true;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
 
     fn prefix(own: &Own) -> String {
@@ -69,6 +73,7 @@ impl Shape for ServiceExports {
 
 impl Shape for EndpointSlices {
     const RESOURCE: &'static str = "endpointslices";
+    const IS_OF_OPERATOR: bool = true;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
 
     fn prefix(own: &Own) -> String {

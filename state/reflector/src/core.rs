@@ -97,7 +97,7 @@ impl<D: Decode> Core<D> {
             has_new_claims: false,
             hold: Hold::new(),
             announced: BTreeSet::new(),
-            absence: AbsenceProof::default(),
+            absence: if D::IS_OF_OPERATOR { AbsenceProof::of_operator() } else { AbsenceProof::default() },
             effects: VecDeque::new(),
         }
     }

@@ -22,6 +22,9 @@ pub trait Decode: Send + Sync + 'static {
     /// Which deletes are held until their writer had time to put the keys again.
     const DELETE_HOLD: DeleteHold;
 
+    /// Whether the operator writes the keys. Nodes that are back in a replaced store then say nothing of them.
+    const IS_OF_OPERATOR: bool = false;
+
     /// Whether the table may hold rows of an earlier run, which the first list replaces.
     const IS_PERSISTED: bool = true;
 

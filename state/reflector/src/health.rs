@@ -57,6 +57,8 @@ struct Prefix {
 pub struct Evidence {
     /// When all nodes that we knew were found in it.
     pub nodes_back: Option<Instant>,
+    /// When the operator's last heartbeat came.
+    pub last_heartbeat: Option<Instant>,
     /// Since when the operator's heartbeats have been coming in time.
     pub fresh_since: Option<Instant>,
     /// How long keys outlive their writer.
@@ -211,6 +213,7 @@ impl StoreHealth {
         let fresh = state.last_heartbeat.is_some_and(|last| now.saturating_duration_since(last) < stale);
         Evidence {
             nodes_back: state.nodes_back,
+            last_heartbeat: state.last_heartbeat,
             fresh_since: state.fresh_since.filter(|_| fresh),
             lease_ttl: self.lease_ttl,
         }

@@ -32,6 +32,7 @@ impl Decode for ServiceAddressDecode {
     const RESOURCE: &'static str = "service-addresses";
     const REFUSAL_WITHDRAWS: bool = false;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
+    const IS_OF_OPERATOR: bool = true;
 
     fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<ServiceAddresses>, KeyError> {
         let service: ServiceName = name.parse().map_err(|error| BrokenRule::ServiceName(error).of(key))?;

@@ -23,6 +23,7 @@ impl Decode for ExposureDecode {
     const RESOURCE: &'static str = "service-exposures";
     const REFUSAL_WITHDRAWS: bool = false;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
+    const IS_OF_OPERATOR: bool = true;
 
     fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<ServiceExposure>, KeyError> {
         let service = name.parse().map_err(|error| BrokenRule::ServiceName(error).of(key))?;

@@ -73,6 +73,7 @@ impl<T: Shared> Decode for SharedDecode<T> {
     const RESOURCE: &'static str = T::RESOURCE;
     const REFUSAL_WITHDRAWS: bool = false;
     const DELETE_HOLD: DeleteHold = DeleteHold::MassOnly;
+    const IS_OF_OPERATOR: bool = true;
 
     fn decode(&self, key: &str, name: &str, kv: &KeyValue) -> Result<Decoded<T>, KeyError> {
         let read = T::read(key, name, &kv.value)?;

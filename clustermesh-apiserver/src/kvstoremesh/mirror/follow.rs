@@ -56,7 +56,11 @@ impl Follow {
         let source = if config.cached { Source::Cache(cluster) } else { Source::State }.prefix(resource, cluster);
         let (orders, receiver) = mpsc::channel(ORDERS);
         let following = Following::new(store, source.clone()).within(limits);
-        let doubt = if config.synced_canaries { AbsenceProof::of_copies() } else { AbsenceProof::default() };
+        let doubt = match resource {
+            _ if config.synced_canaries => AbsenceProof::of_copies(),
+            Resource::Services | Resource::ServiceExports | Resource::EndpointSlices => AbsenceProof::of_operator(),
+            Resource::Nodes | Resource::Ip | Resource::Identities => AbsenceProof::default(),
+        };
         (Self { number, resource, source, doubt, violation: None, orders }, run(number, following, told, receiver))
     }
 

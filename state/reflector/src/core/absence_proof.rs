@@ -2,7 +2,7 @@
 //!
 //! That is when every writer had time to write its keys again: either all known nodes are back and several lists of the prefix
 //! in a row lacked equally many keys, or the operator's heartbeats came in time for as long as a lease lives. Other changes do
-//! not count, because a large cluster is never without them.
+//! not count, because a large cluster is never without them. For the operator's keys, a heartbeat must have come besides the nodes.
 
 use std::time::{Duration, Instant};
 
@@ -22,7 +22,17 @@ const LISTS: (u32, u32) = (2, 4);
 #[derive(Debug, Default)]
 pub struct AbsenceProof {
     unknown: Option<Unknown>,
-    copies: bool,
+    writers: Writers,
+}
+
+/// Who writes the keys of a prefix.
+#[derive(Debug, Default, PartialEq, Eq)]
+enum Writers {
+    #[default]
+    Agents,
+    Operator,
+    /// One process, for all prefixes of its store.
+    Copier,
 }
 
 #[derive(Debug)]
@@ -48,7 +58,12 @@ pub enum Decision {
 impl AbsenceProof {
     /// For a store that holds copies. One process writes all of them, so nodes that are back prove nothing about other keys.
     pub fn of_copies() -> Self {
-        Self { copies: true, ..Self::default() }
+        Self { unknown: None, writers: Writers::Copier }
+    }
+
+    /// For keys that the operator writes into its cluster's store.
+    pub fn of_operator() -> Self {
+        Self { unknown: None, writers: Writers::Operator }
     }
 
     /// The store may have been restored or replaced.
@@ -72,7 +87,7 @@ impl AbsenceProof {
 
     /// What to do about the missing keys now.
     pub fn decide(&mut self, now: Instant, evidence: &Evidence) -> Option<Decision> {
-        let enough = if self.copies { LISTS.1 } else { LISTS.0 };
+        let enough = if self.writers == Writers::Copier { LISTS.1 } else { LISTS.0 };
         let unknown = self.unknown.as_mut()?;
         // Not listed yet, or a list is under way.
         let next_list = unknown.next_list?;
@@ -82,12 +97,15 @@ impl AbsenceProof {
             return Some(Decision::Accept);
         }
         let nodes_back = evidence.nodes_back.is_some_and(|at| at + NOTICE >= unknown.since);
-        if nodes_back && unknown.equal_lists >= enough {
+        // The first list of a restored store has an old heartbeat.
+        let has_heartbeat = evidence.last_heartbeat.is_some_and(|at| at >= unknown.since + RELIST);
+        let writers_back = nodes_back && (has_heartbeat || self.writers != Writers::Operator);
+        if writers_back && unknown.equal_lists >= enough {
             self.unknown = None;
             return Some(Decision::Accept);
         }
-        if !nodes_back {
-            // Lists from before the nodes were back prove nothing. The watch of the nodes shows when they are.
+        if !writers_back {
+            // Lists from before the writers were back prove nothing. Watches show when they are.
             unknown.equal_lists = 0;
             return None;
         }

@@ -42,7 +42,7 @@ impl Bench {
         };
         let (writer, reader) = statedb::table();
         let lease_ttl = Duration::from_secs(900);
-        let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl };
+        let evidence = Evidence { nodes_back: None, last_heartbeat: None, fresh_since: None, lease_ttl };
         Self { core: Core::new(decode, PREFIX.to_owned()), writer, reader, start: Instant::now(), evidence }
     }
 
@@ -197,7 +197,7 @@ fn a_node_is_held_for_its_owner_to_come_back() {
     assert!(matches!(core.poll_effect(), Some(Effect::Alarm(_))));
     assert_eq!(core.poll_effect(), None);
     let lease_ttl = Duration::from_secs(900);
-    let evidence = Evidence { nodes_back: None, fresh_since: None, lease_ttl };
+    let evidence = Evidence { nodes_back: None, last_heartbeat: None, fresh_since: None, lease_ttl };
     core.handle_timeout(now + HOLD, &evidence);
     assert!(matches!(core.poll_effect(), Some(Effect::Delete(_))));
 }

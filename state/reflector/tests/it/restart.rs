@@ -108,3 +108,37 @@ async fn a_node_that_does_not_return_leaves_after_a_lease_of_heartbeats() {
     })
     .await;
 }
+
+/// Other clusters dropped a global Service as soon as the nodes were back.
+#[tokio::test(start_paused = true)]
+async fn a_service_stays_until_the_operator_is_back_too() {
+    let fake = Fake::new();
+    let bench = Bench::new(Arc::new(fake.clone()));
+    let import = bench.import();
+    let tasks: [Task; 3] = [
+        Box::pin(import.clone().heartbeat()),
+        Box::pin(import.clone().nodes(id(), None, bench.nodes.0.clone())),
+        Box::pin(import.shared(id(), bench.services.0.clone())),
+    ];
+    let services_after_a_minute = async || {
+        sleep(MINUTE).await;
+        bench.services.1.snapshot().len()
+    };
+    with(tasks, async {
+        let (key, node) = KEYS[0];
+        bench.put(key, node).await;
+        let service = r#"{"cluster":"east","namespace":"shop","name":"web","shared":true,"clusterID":1}"#;
+        bench.put("cilium/state/services/v1/east/shop/web", service).await;
+        assert_eq!(services_after_a_minute().await, 1);
+
+        fake.wipe(false);
+        bench.put(key, node).await;
+        bench.put("cilium/.heartbeat", "of a snapshot").await;
+        sleep(30 * MINUTE).await;
+        assert_eq!(services_after_a_minute().await, 1);
+
+        bench.put("cilium/.heartbeat", "now").await;
+        assert_eq!(services_after_a_minute().await, 0);
+    })
+    .await;
+}
