@@ -266,6 +266,8 @@ fn pings(from: &Namespace, to: IpAddr) -> bool {
 
 /// A megabyte there and back.
 fn transfers(client: &Namespace, server: &Namespace, to: SocketAddr) -> bool {
+    // On a busy emulator this takes longer than the server waits for the first byte.
+    let data: Vec<u8> = (0..1u32 << 20).map(|i| (i * 7) as u8).collect();
     let listener = server.enter(|| TcpListener::bind(to).unwrap()).unwrap();
     std::thread::scope(|scope| {
         scope.spawn(move || {
@@ -289,7 +291,6 @@ fn transfers(client: &Namespace, server: &Namespace, to: SocketAddr) -> bool {
             .enter(|| {
                 let Ok(mut stream) = TcpStream::connect_timeout(&to, timeout()) else { return false };
                 stream.set_read_timeout(Some(timeout())).unwrap();
-                let data: Vec<u8> = (0..1u32 << 20).map(|i| (i * 7) as u8).collect();
                 let mut back = vec![0; data.len()];
                 stream.write_all(&data).is_ok() && stream.read_exact(&mut back).is_ok() && back == data
             })
