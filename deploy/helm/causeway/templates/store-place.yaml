@@ -7,8 +7,16 @@ each, and the pods add their addresses, which clients watch. None of this needs 
 {{- if and (eq (int .Values.store.members) 5) (or .Values.store.nodeName .Values.store.address .Values.etcd.enabled) }}
   {{- fail "store.members=5 cannot stand beside store.nodeName or store.address, which mean one member, nor beside etcd.enabled" }}
 {{- end }}
-{{- if include "causeway.storeAnnounces" . }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
+{{- /* With the placer gone, nothing would remove other members, or bring the data from another node. */}}
+{{- if and .Values.store.address (not .Values.etcd.enabled) }}
+  {{- $members := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson | keys | sortAlpha | join ", " }}
+  {{- $node := include "causeway.storeNode" . }}
+  {{- if and $members (ne $members $node) }}
+    {{- fail (printf "store.address needs a store whose only member is on %s, but it has members on %s. First upgrade with store.nodeName=%s and without store.address, and wait until the other members have left" $node $members $node) }}
+  {{- end }}
+{{- end }}
+{{- if include "causeway.storeAnnounces" . }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | nindent 2 }}

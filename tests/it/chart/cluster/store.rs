@@ -4,12 +4,12 @@ pub(super) mod pod;
 
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::wait_until;
 
 use self::pod::Machine;
-use super::{APPS, CORE, Cluster, NODES};
+use super::{APPS, CHART, CORE, Cluster, NODES};
 
 const SETTLE: Duration = Duration::from_secs(60);
 const RECORD: &str = "configmaps/causeway-store-address";
@@ -86,12 +86,20 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
 
         // Three members become one, and the only one moves.
+        ensure!(!can_be_pinned(cluster, c)?, "one of three members has no majority");
         for machine in [c, a] {
             drop(placer);
             cluster.install(&format!("store.nodeName={}", machine.name))?;
             placer = c.start("causeway-store-placer")?;
             has_voters(cluster, &[machine])?;
         }
+        ensure!(can_be_pinned(cluster, a)? && !can_be_pinned(cluster, b)?, "only the first has the data");
+        let once =
+            ["place-store", "kube-system", "causeway-store-address", "--once", "--members=1", "--only-node=typo"];
+        let refusal =
+            cluster.run("causeway-store-placer", &once).err().context("a Node that does not exist is taken")?;
+        ensure!(format!("{refusal:#}").contains("store.nodeName is typo, and there is no such Node"), "{refusal:#}");
+        has_voters(cluster, &[a])?;
 
         // The next move is from a cordoned node, and is interrupted by an uninstall before the new member has started.
         drop(placer);
@@ -123,6 +131,16 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
+}
+
+/// Whether the chart takes this machine's address as `store.address`.
+fn can_be_pinned(cluster: &Cluster, machine: &Machine) -> Result<bool> {
+    let values = format!("--set=store.nodeName={},store.address={}", machine.name, machine.address);
+    match cluster.api.helm(&["upgrade", "causeway", CHART, "--reset-values", "--dry-run=server", &values]) {
+        Ok(_) => Ok(true),
+        Err(error) if format!("{error:#}").contains("First upgrade with store.nodeName") => Ok(false),
+        Err(error) => Err(error),
+    }
 }
 
 fn empty_the_record(cluster: &Cluster) -> Result<()> {
