@@ -99,7 +99,7 @@ pub async fn run<R: Row>(reader: Reader<R>, mut target: impl Target<R>, handle: 
             }
             handle.0.lock().handle_prune(runtime::now(), result);
         }
-        let timeout = handle.0.lock().poll_timeout();
+        let timeout = handle.0.lock().poll_timeout(live.is_initialised());
         tokio::select! {
             () = changes.wait() => {}
             () = runtime::sleep_until(timeout) => {}

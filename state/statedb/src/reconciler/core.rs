@@ -176,10 +176,10 @@ impl<R: Row> Core<R> {
         }
     }
 
-    /// The time at which to poll again if nothing changes before.
-    pub fn poll_timeout(&self) -> Option<Instant> {
+    /// The time at which to poll again if nothing changes before. A prune that is due waits until the table is initialised.
+    pub fn poll_timeout(&self, initialised: bool) -> Option<Instant> {
         let due = self.due.first().map(|(at, _)| *at);
-        [due, self.resync_at, self.prune_at].into_iter().flatten().min()
+        [due, self.resync_at, self.prune_at.filter(|_| initialised)].into_iter().flatten().min()
     }
 
     /// The state of the reconciler.
@@ -304,6 +304,16 @@ mod tests {
         assert!(bench.core.status(&1).unwrap().deleting);
         assert_eq!(bench.step(Duration::from_secs(1), Ok(())), "-1");
         assert_eq!(bench.core.status(&1), None);
+    }
+
+    /// A process that had waited five minutes for its source then took a whole CPU.
+    #[test]
+    fn a_prune_that_cannot_run_yet_sets_no_timer() {
+        let mut bench = Bench::new();
+        bench.step(NOW, Ok(()));
+        bench.step(Duration::from_secs(300), Ok(()));
+        assert_eq!(bench.core.poll_timeout(false), Some(bench.now + Duration::from_secs(300)));
+        assert_eq!(bench.core.poll_timeout(true), Some(bench.now));
     }
 
     #[test]
