@@ -2,7 +2,8 @@
 //!
 //! The key is rewritten only if it means something else than it should. Otherwise two writers that encode it
 //! differently would overwrite each other forever. After a wipe of the store, the key is written last: readers without
-//! canaries wait for it, and so do not delete what is missing from a store that is still being filled.
+//! canaries wait for it, and so do not delete what is missing from a store that is still being filled. For the same reason an
+//! operator that does not know its services yet writes nothing, however long that lasts.
 
 mod former;
 mod refill;
@@ -17,6 +18,7 @@ use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
 
 use crate::database::Tables;
+use crate::services;
 
 /// After a wipe, how long to wait for nodes to publish their keys again.
 pub const REFILL_WINDOW: Duration = Duration::from_secs(300);
@@ -147,9 +149,10 @@ pub(crate) async fn run(
     let former = former::sweep(Arc::clone(&store), &cluster, wanted.clone(), leading.clone());
     let mut enforcer = Enforcer::new(&cluster, wanted);
     let enforce = async {
+        let mut knows_services = false;
         loop {
-            let leads = *leading.borrow_and_update();
-            let timeout = enforcer.poll_timeout(runtime::now()).filter(|_| leads);
+            let may_write = *leading.borrow_and_update() && knows_services;
+            let timeout = enforcer.poll_timeout(runtime::now()).filter(|_| may_write);
             tokio::select! {
                 events = follower.next() => {
                     let Some(events) = events else { return };
@@ -158,11 +161,15 @@ pub(crate) async fn run(
                     }
                 }
                 () = runtime::sleep_until(timeout) => {}
+                () = services::exported(&tables.exports.read), if !knows_services => knows_services = true,
                 changed = leading.changed() => {
                     if changed.is_err() {
                         return;
                     }
                 }
+            }
+            if !knows_services {
+                continue;
             }
             let mut missing = None;
             match enforcer.has_nodes(health.nodes_back()).filter(|_| *leading.borrow()) {

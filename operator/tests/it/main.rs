@@ -45,6 +45,7 @@ spec:
 "#;
 
 const CONFIG: &str = "cilium/cluster-config/east";
+const HEARTBEAT: &str = "cilium/.heartbeat";
 const SERVICE: &str = "cilium/state/services/v1/east/shop/cart";
 
 /// The time between two rounds. Cilium's 15 minutes are long even on a paused clock.
@@ -159,7 +160,7 @@ async fn story(bench: &Bench) {
     bench.holds(SERVICE, &service(ONE)).await;
     assert_eq!(bench.get(CONFIG).await.unwrap().lease, None);
     assert_eq!(bench.get(SERVICE).await.unwrap().lease, None);
-    let heartbeat = bench.get("cilium/.heartbeat").await.unwrap();
+    let heartbeat = bench.get(HEARTBEAT).await.unwrap();
     assert!(heartbeat.lease.is_some());
     let time: jiff::Timestamp = std::str::from_utf8(&heartbeat.value).unwrap().parse().unwrap();
     assert_eq!(heartbeat.value.len(), "2026-11-21T08:46:47Z".len(), "{time}");

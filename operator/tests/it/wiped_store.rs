@@ -45,3 +45,25 @@ async fn after_a_wipe_the_configuration_waits_for_keys_that_come_later_than_thei
         one.stop().await;
     }
 }
+
+/// Readers of a wiped store drop the services that it lacks once they have seen heartbeats. The clustermesh API server declares
+/// it complete once it has the configuration.
+#[tokio::test(start_paused = true)]
+async fn an_operator_writes_neither_heartbeat_nor_configuration_until_it_knows_its_services() {
+    let bench = Bench::new(Arc::new(Fake::new())).await;
+    let elsewhere = tempfile::tempdir().unwrap();
+    let away = elsewhere.path().join("manifests");
+    std::fs::rename(bench.folder.path(), &away).unwrap();
+    let one = bench.operator("one", 2);
+    tokio::time::sleep(Duration::from_secs(600)).await;
+    let mut written = Vec::new();
+    for key in [SERVICE, HEARTBEAT, CONFIG] {
+        written.extend(bench.get(key).await.map(|_| key));
+    }
+    assert!(written.is_empty(), "{written:?}");
+    std::fs::rename(away, bench.folder.path()).unwrap();
+    bench.holds(SERVICE, &service(ONE)).await;
+    bench.until("the heartbeat follows", async || bench.get(HEARTBEAT).await.is_some()).await;
+    bench.holds(CONFIG, CLUSTER_CONFIG).await;
+    one.stop().await;
+}
