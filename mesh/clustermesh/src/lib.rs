@@ -67,6 +67,6 @@ pub use quota::Quotas;
 pub use remote_sink::{Reads, RemoteSink};
 pub use replaceable_store::Gate;
 pub use service_mode::ServiceMode;
-pub use shared::{SharedRemote, follow_shared, uninstall};
+pub use shared::{SharedRemote, WriteBack, WriteBackError, follow_shared, uninstall};
 pub use trust::Trust;
 pub use withdrawal::Withdrawal;

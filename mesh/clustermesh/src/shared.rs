@@ -5,9 +5,12 @@
 //!                                        └──each agent──> client file and certificates in its --clustermesh-config
 //! ```
 //! Each host has the files, so an agent that starts while its store is down still reads remote clusters. An empty value means
-//! that a cluster is no longer read. A missing key means nothing: the store may have been restored from an older backup.
+//! that a cluster is no longer read. A missing key means nothing: the store may have been restored from an older backup, and a
+//! server then writes it back.
 //!
 //! The private keys in there are for the hosts of this cluster, which all read its store; API servers do not export them.
+
+mod write_back;
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -24,6 +27,8 @@ use model::ClusterName;
 use serde::{Deserialize, Serialize};
 use statedb::Writer;
 use tables::Alarm;
+
+pub use self::write_back::{WriteBack, WriteBackError};
 
 /// No list of endpoints with three certificates comes near it.
 const MAX_BYTES: usize = 64 << 10;

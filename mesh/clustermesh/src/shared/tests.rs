@@ -133,3 +133,33 @@ async fn files_that_could_not_be_written_are_written_later() {
         done = tokio::time::timeout(Duration::from_secs(60), story) => done.expect("it is tried again"),
     }
 }
+
+#[tokio::test(start_paused = true)]
+async fn a_wiped_store_gets_back_what_was_connected_and_nothing_else() {
+    let folder = tempfile::tempdir().unwrap();
+    let (store, east): (_, ClusterName) = (Fake::new(), "east".parse().unwrap());
+    let key = |name: &str| wire::own::mesh_key(&east, &name.parse().unwrap());
+    let keys = async || {
+        let listed = kvstore::list(&store, wire::own::mesh_prefix(&east), 0).await.unwrap().kvs;
+        listed.into_iter().map(|kv| (String::from_utf8(kv.key.into()).unwrap(), kv.value.to_vec())).collect::<Vec<_>>()
+    };
+    let west = usable();
+    for name in ["north", "west"] {
+        west.install(folder.path(), &name.parse().unwrap()).unwrap();
+    }
+    fs::copy(folder.path().join("west"), folder.path().join("by-hand")).unwrap();
+    store.put(key("north").into(), Vec::new().into(), None).await.unwrap();
+    let story = async {
+        tokio::time::sleep(Duration::from_secs(1)).await;
+        assert_eq!(keys().await, [(key("north"), Vec::new()), (key("west"), west.encode())]);
+        uninstall(folder.path(), &"north".parse().unwrap()).unwrap();
+        store.wipe(true);
+        tokio::time::sleep(Duration::from_secs(60)).await;
+        assert_eq!(keys().await, [(key("west"), west.encode())]);
+    };
+    let write_back = WriteBack { store: Arc::new(store.clone()), own: east.clone(), directory: folder.path().into() };
+    tokio::select! {
+        () = write_back.run() => unreachable!(),
+        () = story => {}
+    }
+}
