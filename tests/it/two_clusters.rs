@@ -6,7 +6,7 @@ mod invitation;
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
-use crate::hosts::steps::on_hosts;
+use crate::hosts::steps::{on_hosts, says};
 use crate::hosts::{Host, Hosts, WITHIN};
 
 #[test]
@@ -19,6 +19,7 @@ fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
         .step("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it)
         .step("refusals", invitation::what_does_not_fit_changes_nothing)
         .stage("renewal", invitation::certificates_are_renewed_and_rotated)
+        .stage("an empty store", a_host_that_joins_after_a_wipe_is_in_the_mesh)
         .stage("disconnect", invitation::any_host_ends_the_mesh)
         .run();
 }
@@ -32,6 +33,15 @@ fn add_a_host(hosts: &Hosts) -> Result<()> {
     let printed = hosts.host("a1")?.run("causeway token")?;
     let token = printed.split_whitespace().find(|word| word.len() > 64).context("it prints a token")?;
     hosts.host("a2")?.run(&format!("causeway join 192.168.50.31 {token}")).map(drop)
+}
+
+fn a_host_that_joins_after_a_wipe_is_in_the_mesh(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a2.run("causeway leave --force; test ! -e /etc/causeway/mesh/beta")?;
+    a1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*; systemctl start causeway-store")?;
+    says(a1, "causeway kvstore get causeway/v1/alpha/mesh/beta", |value| value.contains("endpoints"))?;
+    add_a_host(hosts)?;
+    says(a2, "causeway clustermesh status", |status| status.contains("beta: ready"))
 }
 
 fn each_direction_by_itself(hosts: &Hosts) -> Result<()> {

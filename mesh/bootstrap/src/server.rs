@@ -10,6 +10,7 @@
 
 mod config;
 mod connection_limiter;
+mod lost_keys;
 mod name_in_use;
 
 use std::convert::Infallible;
@@ -84,9 +85,12 @@ struct Server {
     answer: Answer,
     limiter: ConnectionLimiter,
     pki: PathBuf,
+    /// The folders around `pki`.
+    layout: Layout,
     /// `None`: the cluster was created by a release without users in the store, so every certificate has full access.
     accounts: Option<Accounts>,
     names: name_in_use::Names,
+    copies: lost_keys::Copies,
 }
 
 /// Runs until a signal arrives.
@@ -103,6 +107,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let listener = TcpListener::bind(address).await.with_context(|| format!("listen on {address}"))?;
     tracing::info!(%address, "hosts can join");
     process.tasks.spawn("store-users", keep_users_in_sync(Arc::clone(&server)));
+    if let Some(remotes) = server.copies.remotes.clone() {
+        process.tasks.spawn("write-back-remotes", remotes.run());
+    }
     process.tasks.spawn("join-server", accept(listener, TlsAcceptor::from(Arc::new(tls)), server));
     Ok(process.until_end().await?)
 }
@@ -226,11 +233,15 @@ impl Server {
             (Err(error), _) | (_, Err(error)) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
         // Read for each host, because the agent may have moved on since this process started.
-        let layout = Layout { config: self.pki.parent().unwrap_or(&self.pki).to_owned(), ..Layout::default() };
-        let defaults_of = match remembered_defaults(&layout) {
+        let defaults_of = match remembered_defaults(&self.layout) {
             Ok(defaults) => Some(defaults.to_string()),
             Err(error) => return refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
         };
+        if let Err(error) = self.copies.check().await {
+            let error = format!("{error:#}");
+            tracing::warn!(%peer, %node, error, "a host cannot join");
+            return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
+        }
         if let Some(accounts) = &self.accounts {
             if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
                 let error = format!("{error:#}");

@@ -12,6 +12,14 @@ use serde_json::{Value, json};
 
 use crate::applied::applied_name;
 
+/// The name of an agent's copy, in its `--lib-dir`.
+pub const APPLIED_COPY: &str = "applied.json";
+
+/// The names that the objects of a copy have in the store.
+pub fn names_in_copy(path: &Path) -> impl Iterator<Item = Arc<str>> + use<> {
+    AppliedCopy::open(path.to_owned()).read().into_keys()
+}
+
 pub(crate) struct AppliedCopy {
     path: PathBuf,
     state: State,

@@ -60,6 +60,7 @@ mod yaml;
 pub use api_objects::ApiServer;
 pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
 pub use applied::{Applied, applied_form, applied_name, is_applied};
+pub use applied_copy::{APPLIED_COPY, names_in_copy};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};
 pub use directory::APPLIED_FOR_0_2;

@@ -49,7 +49,12 @@ pub(super) fn they_outlast_the_store(hosts: &Hosts) -> Result<()> {
     let advice = "causeway apply -f /var/lib/causeway/applied.json";
     says(a2, "causeway status || true", |status| status.contains(advice))?;
     is_in_force(hosts)?;
+    // It would have had no policy, and a good status.
+    let a3 = hosts.host("a3")?;
+    a3.run("causeway leave --force")?;
+    refuses(a3, "$(cat /mnt/join)", advice)?;
     says(a1, advice, |_| true)?;
+    a_host_that_joins_has_them_at_once(hosts)?;
     says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
 }
 

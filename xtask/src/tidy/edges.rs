@@ -59,7 +59,7 @@ const EDGES: [Uses<'_>; 54] = [
         "reflector", "statedb", "tables", "traffic", "wire"]),
     ("operator", &["clustermesh", "gateway", "health", "ipam", "k8s", "kvstore", "loadbalancer", "model", "reflector",
         "statedb", "tables", "wire"]),
-    ("bootstrap", &["atomic-file", "certificates", "clustermesh", "kvstore", "model", "netlink", "wire"]),
+    ("bootstrap", &["atomic-file", "certificates", "clustermesh", "k8s", "kvstore", "model", "netlink", "wire"]),
     ("peering", &["bootstrap", "certificates", "clustermesh", "kvstore", "model", "statedb", "tables", "wire"]),
     ("clustermesh-apiserver", &["api", "clustermesh", "k8s", "kvstore", "kvstore-server", "loadbalancer", "model",
         "peering", "reflector", "statedb", "tables", "wire"]),

@@ -6,15 +6,17 @@ use std::sync::Arc;
 use anyhow::{Context, Result, ensure};
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{Authorities, Pair, Purpose};
+use kvstore::Backend;
 use rustls::ServerConfig;
 
 use super::connection_limiter::ConnectionLimiter;
+use super::lost_keys::Copies;
 use super::name_in_use::Names;
 use super::{Args, Server};
 use crate::accounts::Accounts;
 use crate::own_etcd::Credentials;
 use crate::protocol::Answer;
-use crate::{files, layout};
+use crate::{Layout, files, layout};
 
 pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
     let file = |name: &str| args.pki_dir.join(name);
@@ -53,14 +55,19 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
     let chain = [pair.chain, Authorities::read(&file("ca.crt"), now)?.certificates].concat();
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
+    let host = Layout { config: args.pki_dir.parent().unwrap_or(&args.pki_dir).to_owned(), ..Layout::default() };
+    let accounts = Accounts::open(&args.pki_dir, store).await?;
+    let client: Arc<dyn Backend> = options.connect().await?;
     let server = Server {
         authority: Authority::load(&made)?,
         secret: layout::secret(&args.pki_dir),
         answer,
         limiter: ConnectionLimiter::default(),
         pki: args.pki_dir.clone(),
-        accounts: Accounts::open(&args.pki_dir, store).await?,
-        names: Names { store: options.connect().await?, cluster: args.own.name.clone() },
+        accounts,
+        copies: Copies::of_host(&host, Arc::clone(&client), args.own.name.clone())?,
+        names: Names { store: client, cluster: args.own.name.clone() },
+        layout: host,
     };
     Ok((server, config.with_single_cert(chain, pair.key)?))
 }

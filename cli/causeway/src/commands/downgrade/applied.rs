@@ -21,7 +21,6 @@ use serde_json::Value;
 use super::losses::Loss;
 use crate::commands::objects::store::Store;
 
-const COPY: &str = "applied.json";
 const NO_OBJECTS: &str = r#"{"apiVersion":"v1","kind":"List","items":[]}"#;
 
 /// 0.2.0 refuses a larger file. A list may make it read as much.
@@ -128,7 +127,7 @@ impl Plan {
 
     /// `None` if the host has no objects of either kind. Otherwise some may still be applied before 0.2.0 starts.
     fn read(lib_dir: &Path, manifests: Option<&str>) -> Result<Option<Self>> {
-        let copy = lib_dir.join(COPY);
+        let copy = lib_dir.join(k8s::APPLIED_COPY);
         if manifests.is_none() && !copy.exists() {
             return Ok(None);
         }
@@ -232,7 +231,7 @@ mod tests {
             fs::read_to_string(manifests.join("zzz-applied-for-0.2.0.json")).unwrap()
         };
         assert_eq!(linked(), NO_OBJECTS);
-        fs::write(folder.path().join(COPY), r#"{"items": [1]}"#).unwrap();
+        fs::write(folder.path().join(k8s::APPLIED_COPY), r#"{"items": [1]}"#).unwrap();
         assert_eq!(linked(), r#"{"items": [1]}"#);
     }
 
@@ -246,7 +245,8 @@ mod tests {
             let objects = (0..count)
                 .map(|index| serde_json::json!({"metadata": {"name": format!("n{index}")}, "text": "x".repeat(bytes)}))
                 .collect::<Vec<_>>();
-            fs::write(lib_dir.path().join(COPY), serde_json::json!({"items": objects}).to_string()).unwrap();
+            fs::write(lib_dir.path().join(k8s::APPLIED_COPY), serde_json::json!({"items": objects}).to_string())
+                .unwrap();
             Plan::read(lib_dir.path(), manifests.to_str()).unwrap().unwrap().carry_out().unwrap();
             let entries = fs::read_dir(&places.folder).into_iter().flatten();
             let texts: Vec<_> = entries.map(|entry| fs::read_to_string(entry.unwrap().path()).unwrap()).collect();
