@@ -9,6 +9,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail, ensure};
+use nix::errno::Errno;
 use nix::fcntl::{Flock, FlockArg};
 use nix::unistd::{AccessFlags, access};
 use serde::{Deserialize, Serialize};
@@ -186,8 +187,14 @@ fn linger<T>(mut look: impl FnMut() -> Option<T>) -> Option<T> {
     }
 }
 
-/// Returns the process that holds a directory's lock, from `/proc/locks`.
+/// Returns the process that holds a directory's lock. `/proc/locks` only names it: on overlayfs, another file may have the same
+/// numbers there.
 fn lock_of(path: &Path) -> Option<String> {
+    let refused = Flock::lock(File::open(path).ok()?, FlockArg::LockSharedNonblock).err()?;
+    (refused.1 == Errno::EWOULDBLOCK).then(|| listed_holder(path).unwrap_or_else(|| "pid unknown".to_owned()))
+}
+
+fn listed_holder(path: &Path) -> Option<String> {
     let metadata = fs::metadata(path).ok()?;
     let (device, inode) = (metadata.dev(), metadata.ino());
     let wanted = format!("{:02x}:{:02x}:{inode}", nix::sys::stat::major(device), nix::sys::stat::minor(device));
