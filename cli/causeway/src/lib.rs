@@ -246,7 +246,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Apply(args) => commands::objects::apply::run(args).await,
         Command::Get(args) => commands::objects::get::run(args).await,
         Command::Delete(args) => commands::objects::delete::run(args).await,
-        Command::JoinServer(args) => bootstrap::serve(*args).await,
+        Command::JoinServer(args) => bootstrap::serve(*args, commands::host::ASK_AGENT).await,
         Command::Agent(args) => agent::run(*args).await,
         Command::Operator(args) => operator::run(*args).await,
         Command::ClustermeshApiserver(ApiServer::Process(command)) => clustermesh_apiserver::run(command).await,

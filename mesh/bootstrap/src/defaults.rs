@@ -2,7 +2,8 @@
 //!
 //! They stand in the agent's directory and not among its options, because earlier releases refuse an option that they lack.
 
-use std::path::PathBuf;
+use std::collections::BTreeMap;
+use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
 use model::{Defaults, Release};
@@ -15,7 +16,11 @@ use crate::{Layout, files, options_of};
 ///
 /// When its options cannot be read.
 pub fn lib_dir(layout: &Layout) -> Result<PathBuf> {
-    Ok(options_of(layout, "agent")?.remove("lib-dir").map_or("/var/lib/causeway".into(), PathBuf::from))
+    Ok(lib_dir_of(&options_of(layout, "agent")?))
+}
+
+pub(crate) fn lib_dir_of(options: &BTreeMap<String, String>) -> PathBuf {
+    options.get("lib-dir").map_or("/var/lib/causeway".into(), PathBuf::from)
 }
 
 /// The defaults that the agent remembers; before its first start, the newest.
@@ -24,7 +29,11 @@ pub fn lib_dir(layout: &Layout) -> Result<PathBuf> {
 ///
 /// When the file cannot be read.
 pub fn remembered_defaults(layout: &Layout) -> Result<Defaults> {
-    let file = lib_dir(layout)?.join(Defaults::FILE);
+    defaults_in(&lib_dir(layout)?)
+}
+
+pub(crate) fn defaults_in(lib_dir: &Path) -> Result<Defaults> {
+    let file = lib_dir.join(Defaults::FILE);
     let release = files::read(&file)?.map(|text| text.trim().parse::<Release>()).transpose();
     let advice = || format!("write the release whose defaults apply into {}, such as 0.3.0", file.display());
     Ok(release.with_context(advice)?.map_or(Defaults::NEWEST, Defaults::nearest))

@@ -41,7 +41,7 @@ pub use layout::Layout;
 pub use leave::forget_cluster;
 pub use member::{Membership, membership, node_address, options_of};
 pub use own_etcd::EtcdOptions;
-pub use server::{Args as ServerArgs, run as serve};
+pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
     Promotion, ServerKit, admit_servers, become_server, count_members, may_have_other_servers, promote_learners,
     remove_own_member, use_own_store,

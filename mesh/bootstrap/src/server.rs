@@ -10,8 +10,8 @@
 
 mod config;
 mod connection_limiter;
-mod lost_keys;
 mod name_in_use;
+mod own_agent;
 
 use std::convert::Infallible;
 use std::net::{IpAddr, SocketAddr};
@@ -33,12 +33,14 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
+pub use self::own_agent::AskAgent;
+use self::own_agent::OwnAgent;
 use crate::accounts::{Accounts, user};
 use crate::config_files::Features;
 use crate::hosts::Hosts;
 use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
 use crate::token::Secret;
-use crate::{Layout, ServerKit, files, hubble, remembered_defaults, servers};
+use crate::{ServerKit, files, hubble, servers};
 
 /// Default port of the join server, next to the store's ports.
 pub(crate) const PORT: u16 = 2381;
@@ -85,12 +87,10 @@ struct Server {
     answer: Answer,
     limiter: ConnectionLimiter,
     pki: PathBuf,
-    /// The folders around `pki`.
-    layout: Layout,
     /// `None`: the cluster was created by a release without users in the store, so every certificate has full access.
     accounts: Option<Accounts>,
     names: name_in_use::Names,
-    copies: lost_keys::Copies,
+    agent: OwnAgent,
 }
 
 /// Runs until a signal arrives.
@@ -98,18 +98,16 @@ struct Server {
 /// # Errors
 ///
 /// When a file cannot be used, or the address is taken.
-pub async fn run(args: Args) -> Result<ExitCode> {
+pub async fn run(args: Args, ask_agent: AskAgent) -> Result<ExitCode> {
     let process = Process::start(&args.log, &[("clusterName", args.own.name.to_string())])?;
     args.own.check()?;
-    let (server, tls) = config::load(&args).await?;
+    let (server, tls) = config::load(&args, ask_agent).await?;
     let server = Arc::new(server);
     let address = args.join_listen_addr;
     let listener = TcpListener::bind(address).await.with_context(|| format!("listen on {address}"))?;
     tracing::info!(%address, "hosts can join");
     process.tasks.spawn("store-users", keep_users_in_sync(Arc::clone(&server)));
-    if let Some(remotes) = server.copies.remotes.clone() {
-        process.tasks.spawn("write-back-remotes", remotes.run());
-    }
+    process.tasks.spawn("write-back-remotes", server.agent.clone().write_back_remotes());
     process.tasks.spawn("join-server", accept(listener, TlsAcceptor::from(Arc::new(tls)), server));
     Ok(process.until_end().await?)
 }
@@ -232,16 +230,14 @@ impl Server {
             (Ok(certificate), Ok(for_hubble)) => (certificate, for_hubble),
             (Err(error), _) | (_, Err(error)) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
         };
-        // Read for each host, because the agent may have moved on since this process started.
-        let defaults_of = match remembered_defaults(&self.layout) {
+        let defaults_of = match self.agent.admit().await {
             Ok(defaults) => Some(defaults.to_string()),
-            Err(error) => return refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::warn!(%peer, %node, error, "a host cannot join");
+                return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
+            }
         };
-        if let Err(error) = self.copies.check().await {
-            let error = format!("{error:#}");
-            tracing::warn!(%peer, %node, error, "a host cannot join");
-            return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
-        }
         if let Some(accounts) = &self.accounts {
             if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
                 let error = format!("{error:#}");

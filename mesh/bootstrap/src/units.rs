@@ -89,6 +89,12 @@ pub fn last_error(unit: &str, since: SystemTime) -> Option<String> {
     error.map(str::to_owned).or_else(|| log.lines().rev().find_map(warning))
 }
 
+/// Whether systemd starts the unit at each boot.
+pub(crate) fn is_enabled(unit: &str) -> Result<bool> {
+    let shown = systemctl(&["is-enabled"], &[format!("{unit}.service")])?;
+    Ok(shown.is_some_and(|shown| shown.status.success()))
+}
+
 fn is_known(name: &String) -> Result<bool> {
     let shown = systemctl(&["cat"], std::slice::from_ref(name))?;
     Ok(shown.is_some_and(|shown| shown.status.success()))

@@ -195,7 +195,7 @@ impl AppliedFollower {
         let more = if more > 0 { format!(" and {more} more") } else { String::new() };
         let file = self.copy.as_ref().map_or("FILE".into(), |copy| copy.path().display().to_string());
         let message = format!(
-            "the store lacks {named}{more}: in force here, but not on hosts that join. `causeway apply -f {file}` writes \
+            "the store lacks {named}{more}: in force here, but no host can join. `causeway apply -f {file}` writes \
              this host's copy back; `causeway delete --force KIND NAME` removes an object"
         );
         Some(Alarm::new("k8s/applied", message))

@@ -2,7 +2,7 @@
 //!
 //! The mark is an empty file that only changes its name, because that still works on a full disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
@@ -15,9 +15,22 @@ use crate::applied::applied_name;
 /// The name of an agent's copy, in its `--lib-dir`.
 pub const APPLIED_COPY: &str = "applied.json";
 
-/// The names that the objects of a copy have in the store.
-pub fn names_in_copy(path: &Path) -> impl Iterator<Item = Arc<str>> + use<> {
-    AppliedCopy::open(path.to_owned()).read().into_keys()
+/// The names that the objects of a copy have in the store. An agent that has seen none has no copy.
+///
+/// # Errors
+///
+/// When the file cannot be read, or is damaged.
+pub fn names_in_copy(path: &Path) -> io::Result<BTreeSet<Arc<str>>> {
+    Ok(read(path)?.into_keys().collect())
+}
+
+fn read(path: &Path) -> io::Result<BTreeMap<Arc<str>, Value>> {
+    let list: Value = match fs::read(path) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(BTreeMap::new()),
+        text => serde_json::from_slice(&text?)?,
+    };
+    let items = list["items"].as_array().into_iter().flatten();
+    Ok(items.map(|item| (applied_name(item).into(), item.clone())).collect())
 }
 
 pub(crate) struct AppliedCopy {
@@ -60,10 +73,10 @@ impl AppliedCopy {
 
     /// The objects by their names in the store.
     pub(crate) fn read(&self) -> BTreeMap<Arc<str>, Value> {
-        let list = fs::read(&self.path).ok().map(|text| serde_json::from_slice::<Value>(&text)).transpose();
-        let list = list.inspect_err(|error| tracing::error!(%error, "the copy of the applied objects is damaged"));
-        let items = list.iter().flatten().filter_map(|list| list["items"].as_array()).flatten();
-        items.map(|item| (applied_name(item).into(), item.clone())).collect()
+        let objects = read(&self.path);
+        objects
+            .inspect_err(|error| tracing::error!(%error, "the copy of the applied objects is damaged"))
+            .unwrap_or_default()
     }
 
     pub(crate) fn save(&mut self, objects: Vec<&Value>) -> io::Result<()> {
@@ -117,5 +130,8 @@ mod tests {
         copy.confirm();
         assert_eq!(at_next_start(), State::Current);
         assert_eq!(copy.read()["Namespace/a"], object);
+        assert_eq!(names_in_copy(&path).unwrap(), ["Namespace/a".into()].into());
+        fs::write(&path, "{").unwrap();
+        names_in_copy(&path).unwrap_err();
     }
 }

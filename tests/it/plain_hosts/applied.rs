@@ -3,8 +3,8 @@
 use anyhow::{Result, ensure};
 
 use super::{POLICY, SERVICE, apply, get, is_in_force};
-use crate::hosts::Hosts;
 use crate::hosts::steps::{refuses, says};
+use crate::hosts::{Host, Hosts};
 
 const KEY: &str = "causeway-objects/v1/alpha/CiliumNetworkPolicy/default/web";
 
@@ -53,9 +53,28 @@ pub(super) fn they_outlast_the_store(hosts: &Hosts) -> Result<()> {
     let a3 = hosts.host("a3")?;
     a3.run("causeway leave --force")?;
     refuses(a3, "$(cat /mnt/join)", advice)?;
+    with_a_directory_that_only_the_unit_names(a1, a3)?;
     says(a1, advice, |_| true)?;
     a_host_that_joins_has_them_at_once(hosts)?;
     says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
+}
+
+fn with_a_directory_that_only_the_unit_names(server: &Host, newcomer: &Host) -> Result<()> {
+    const UNIT: &str = "/lib/systemd/system/causeway-agent.service";
+    server.run(&format!(
+        "systemctl stop causeway-agent; mv /var/lib/causeway /var/lib/moved
+         sed -i '/^.Service.$/a Environment=CAUSEWAY_LIB_DIR=/var/lib/moved' {UNIT}"
+    ))?;
+    refuses(newcomer, "$(cat /mnt/join)", "start that agent")?;
+    server.run("systemctl start causeway-agent")?;
+    says(server, "causeway status || true", |status| status.contains("k8s/applied"))?;
+    refuses(newcomer, "$(cat /mnt/join)", "causeway apply -f /var/lib/moved/applied.json")?;
+    refuses(server, "causeway prepare-downgrade 0.2.0 --force", "the agent runs with lib-dir /var/lib/moved")?;
+    let back = format!(
+        "systemctl stop causeway-agent; rm -rf /var/lib/causeway; mv /var/lib/moved /var/lib/causeway
+         sed -i /CAUSEWAY_LIB_DIR/d {UNIT}; systemctl start causeway-agent"
+    );
+    server.run(&back).map(drop)
 }
 
 pub(super) fn a_delete_reaches_a_host_that_was_away(hosts: &Hosts) -> Result<()> {

@@ -14,6 +14,12 @@ use tokio::time::Instant;
 
 use super::defaults::changes::Options;
 
+/// The join server's way to the agent of its host.
+pub(crate) const ASK_AGENT: bootstrap::AskAgent = |socket_path| {
+    let socket = Socket { socket_path: socket_path.unwrap_or_else(|| paths::SOCKET.into()) };
+    Box::pin(async move { socket.get(paths::OPTIONS).await })
+};
+
 /// Interval between two requests to the agent.
 const LOOK: Duration = Duration::from_millis(250);
 

@@ -10,15 +10,15 @@ use kvstore::Backend;
 use rustls::ServerConfig;
 
 use super::connection_limiter::ConnectionLimiter;
-use super::lost_keys::Copies;
 use super::name_in_use::Names;
+use super::own_agent::{AskAgent, OwnAgent};
 use super::{Args, Server};
 use crate::accounts::Accounts;
 use crate::own_etcd::Credentials;
 use crate::protocol::Answer;
 use crate::{Layout, files, layout};
 
-pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
+pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerConfig)> {
     let file = |name: &str| args.pki_dir.join(name);
     let needed = |path: PathBuf| -> Result<String> {
         let text = files::read(&path)?;
@@ -65,9 +65,8 @@ pub(super) async fn load(args: &Args) -> Result<(Server, ServerConfig)> {
         limiter: ConnectionLimiter::default(),
         pki: args.pki_dir.clone(),
         accounts,
-        copies: Copies::of_host(&host, Arc::clone(&client), args.own.name.clone())?,
+        agent: OwnAgent { layout: host, ask, store: Arc::clone(&client), cluster: args.own.name.clone() },
         names: Names { store: client, cluster: args.own.name.clone() },
-        layout: host,
     };
     Ok((server, config.with_single_cert(chain, pair.key)?))
 }

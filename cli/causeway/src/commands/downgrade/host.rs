@@ -58,6 +58,7 @@ impl Plan {
         let is_unchecked = agent.is_none() && target == Defaults::V0_2;
         let agent = agent.unwrap_or_default();
         agent.check_unit(target, &layout).context("nothing is changed")?;
+        agent.check_lib_dir(&layout).context("nothing is changed")?;
         let options = options_in_force(host, &agent).await?;
         let mut losses = agents::losses(&options, present, target);
         losses.extend(is_unchecked.then(|| Loss::of_security(UNIT_UNCHECKED)));

@@ -61,6 +61,18 @@ impl RunningAgent {
         Ok(())
     }
 
+    /// Fails if its unit gives it another directory than the files do. The preparation would miss its applied objects.
+    pub(super) fn check_lib_dir(&self, layout: &Layout) -> Result<()> {
+        let used = self.options.get("lib-dir");
+        ensure!(
+            used.is_empty() || resolved(Path::new(used)) == resolved(&bootstrap::lib_dir(layout)?),
+            "the agent runs with lib-dir {}: set that in {} too",
+            visible(used),
+            layout.process("agent").display()
+        );
+        Ok(())
+    }
+
     fn lacking(&self, target: Defaults) -> impl Iterator<Item = &str> {
         self.origins.keys().map(String::as_str).filter(move |name| !is_taken(target, name, self.options.get(name)))
     }

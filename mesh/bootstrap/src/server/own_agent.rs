@@ -1,0 +1,105 @@
+//! What the agent of this host has: the defaults that a new host gets, and copies of the store's keys.
+//!
+//! No host may join while a wiped or restored store lacks what is in force here. It would leave pods open that a policy closes, and
+//! could not know it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+use std::pin::Pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context, Result, bail, ensure};
+use clustermesh::WriteBack;
+use kvstore::Backend;
+use model::{ClusterName, Defaults};
+
+use crate::defaults::{defaults_in, lib_dir_of};
+use crate::{Layout, options_of, units};
+
+/// How long the store has to answer.
+const FOR_THE_STORE: Duration = Duration::from_secs(10);
+const FOR_THE_AGENT: Duration = Duration::from_secs(2);
+/// Between two looks for the directory of the remote clusters.
+const RETRY: Duration = Duration::from_secs(10);
+
+type Options = BTreeMap<String, String>;
+
+/// Asks the agent for its options, at this socket or else at the usual one.
+pub type AskAgent = fn(Option<PathBuf>) -> Pin<Box<dyn Future<Output = Result<Options>> + Send>>;
+
+#[derive(Clone)]
+pub(super) struct OwnAgent {
+    pub(super) layout: Layout,
+    pub(super) ask: AskAgent,
+    pub(super) store: Arc<dyn Backend>,
+    pub(super) cluster: ClusterName,
+}
+
+impl OwnAgent {
+    /// The defaults for a new host. Fails unless the store would give it all that is in force here.
+    pub(super) async fn admit(&self) -> Result<Defaults> {
+        let options = self.options().await?;
+        let lib_dir = lib_dir_of(&options);
+        let checks = async {
+            if let Some(remotes) = self.remotes(&options) {
+                remotes.once().await?;
+            }
+            self.check_applied_objects(&lib_dir.join(k8s::APPLIED_COPY)).await
+        };
+        tokio::time::timeout(FOR_THE_STORE, checks).await.context("the cluster's store does not answer")??;
+        defaults_in(&lib_dir)
+    }
+
+    /// Runs until dropped.
+    pub(super) async fn write_back_remotes(self) {
+        loop {
+            if let Some(remotes) = self.options().await.ok().and_then(|options| self.remotes(&options)) {
+                return remotes.run().await;
+            }
+            runtime::sleep(RETRY).await;
+        }
+    }
+
+    /// The running agent knows best, because its unit may set options too.
+    async fn options(&self) -> Result<Options> {
+        let of_files = options_of(&self.layout, "agent")?;
+        let socket = of_files.get("socket-path").map(PathBuf::from);
+        if let Ok(Ok(options)) = tokio::time::timeout(FOR_THE_AGENT, (self.ask)(socket)).await {
+            return Ok(options);
+        }
+        let remembered = lib_dir_of(&of_files).join(Defaults::FILE);
+        ensure!(
+            remembered.exists() || !tokio::task::block_in_place(|| units::is_enabled("causeway-agent"))?,
+            "its agent does not answer and has left no {}, so the cluster's defaults and applied objects are unknown: start that agent",
+            remembered.display()
+        );
+        Ok(of_files)
+    }
+
+    fn remotes(&self, options: &Options) -> Option<WriteBack> {
+        let directory = options.get("clustermesh-config").filter(|path| !path.is_empty())?;
+        Some(WriteBack { store: Arc::clone(&self.store), own: self.cluster.clone(), directory: directory.into() })
+    }
+
+    /// Only the administrator writes them back, because the loss may have taken a delete along.
+    async fn check_applied_objects(&self, copy: &Path) -> Result<()> {
+        let unreadable = || format!("read {}; remove it if the store has all applied objects", copy.display());
+        let mut missing: BTreeSet<Arc<str>> = k8s::names_in_copy(copy).with_context(unreadable)?;
+        if missing.is_empty() {
+            return Ok(());
+        }
+        let prefix = wire::own::objects_prefix(&self.cluster);
+        let listed = kvstore::list(&*self.store, prefix.clone(), 0).await.context("list the applied objects")?;
+        for kv in &listed.kvs {
+            missing.remove(&*String::from_utf8_lossy(&kv.key[prefix.len()..]));
+        }
+        let Some(first) = missing.first() else { return Ok(()) };
+        bail!(
+            "the cluster's store lacks {} of the applied objects, such as {first}, so they would not be in force on this host. On \
+             the first host, `causeway apply -f {}` writes them back, and `causeway delete --force KIND NAME` removes one",
+            missing.len(),
+            copy.display()
+        )
+    }
+}
