@@ -63,7 +63,7 @@ store:
   nodeName: ""
   address: ""
   port: 12379
-  # Where members reach each other.
+  # Where members reach each other. It can change only while the store has one member.
   peerPort: 12380
   # Health and metrics, on the node's loopback address unless prometheus.enabled is set.
   metricsPort: 12381

@@ -8,16 +8,22 @@
 {{- lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | dig "spec" "template" "spec" "nodeName" "" }}
 {{- end }}
 
+{{/* The names of the Nodes that have store.address, as a JSON list. */}}
+{{- define "causeway.nodesWithStoreAddress" }}
+{{- $names := list }}
+{{- range $node := (lookup "v1" "Node" "" "").items }}
+  {{- range dig "status" "addresses" list $node }}
+    {{- if eq .address $.Values.store.address }}{{ $names = append $names $node.metadata.name }}{{ end }}
+  {{- end }}
+{{- end }}
+{{- toJson $names }}
+{{- end }}
+
 {{/* The node of a store that does not move; nothing for one that does. A store with a given address has one member. */}}
 {{- define "causeway.storeNode" }}
 {{- $name := .Values.store.nodeName }}
-{{- if and .Values.store.address (not $name) }}
-  {{- $name = include "causeway.storePinnedTo" . }}
-  {{- range $node := (lookup "v1" "Node" "" "").items }}
-    {{- range dig "status" "addresses" list $node }}
-      {{- if and (not $name) (eq .address $.Values.store.address) }}{{ $name = $node.metadata.name }}{{ end }}
-    {{- end }}
-  {{- end }}
+{{- with .Values.store.address }}
+  {{- $name = $name | default (include "causeway.storePinnedTo" $) | default (include "causeway.nodesWithStoreAddress" $ | fromJsonArray | first) }}
   {{- $name = required "cannot find the node that has store.address: set store.nodeName and store.address, or neither" $name }}
 {{- end }}
 {{- $name }}

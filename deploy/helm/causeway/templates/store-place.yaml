@@ -8,12 +8,32 @@ each, and the pods add their addresses, which clients watch. None of this needs 
   {{- fail "store.members=5 cannot stand beside store.nodeName or store.address, which mean one member, nor beside etcd.enabled" }}
 {{- end }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
+{{- $members := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson | keys | sortAlpha }}
 {{- /* With the placer gone, nothing would remove other members, or bring the data from another node. */}}
 {{- if and .Values.store.address (not .Values.etcd.enabled) }}
-  {{- $members := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson | keys | sortAlpha | join ", " }}
   {{- $node := include "causeway.storeNode" . }}
-  {{- if and $members (ne $members $node) }}
-    {{- fail (printf "store.address needs a store whose only member is on %s, but it has members on %s. First upgrade with store.nodeName=%s and without store.address, and wait until the other members have left" $node $members $node) }}
+  {{- $owners := include "causeway.nodesWithStoreAddress" . | fromJsonArray }}
+  {{- $steps := "First upgrade with --set store.nodeName=%s,store.address= and wait until the store's only member is there" }}
+  {{- if and $owners (not (has $node $owners)) }}
+    {{- fail (printf (print "store.address is one of %s, but the store is to run on %s. " $steps) (first $owners) $node (first $owners)) }}
+  {{- end }}
+  {{- /* The data of a node that is gone or down cannot be fetched. */}}
+  {{- range $holder := $members | default (include "causeway.storePinnedTo" . | list | compact) }}
+    {{- $object := lookup "v1" "Node" "" $holder }}
+    {{- $isUp := not (empty $object) }}
+    {{- range dig "status" "conditions" list $object }}
+      {{- if and (eq .type "Ready") (ne .status "True") }}{{ $isUp = false }}{{ end }}
+    {{- end }}
+    {{- if and (ne $holder $node) (or $isUp (has $node $members)) }}
+      {{- fail (printf (print "store.address would leave the store on %s alone, but it has a member on %s. " $steps) $node $holder $node) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
+{{- if and (gt (len $members) 1) (not .Values.etcd.enabled) }}
+  {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | toJson }}
+  {{- $port := regexFind "--peer-port=[0-9]+" $running | trimPrefix "--peer-port=" }}
+  {{- if and $port (ne (int $port) (int .Values.store.peerPort)) }}
+    {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %s. First upgrade with --set store.members=1, and wait until the other members have left" $port) }}
   {{- end }}
 {{- end }}
 {{- if include "causeway.storeAnnounces" . }}

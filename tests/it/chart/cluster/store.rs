@@ -13,6 +13,7 @@ use super::{APPS, CHART, CORE, Cluster, NODES};
 
 const SETTLE: Duration = Duration::from_secs(60);
 const RECORD: &str = "configmaps/causeway-store-address";
+const FIRST_PORT: &str = "store.peerPort=12390";
 
 /// The cluster has no control-plane Node, as managed ones. Earlier charts pinned every store like this one.
 pub(super) fn a_pinned_store_is_set_free(cluster: &Cluster) -> Result<()> {
@@ -23,6 +24,13 @@ pub(super) fn a_pinned_store_is_set_free(cluster: &Cluster) -> Result<()> {
         anyhow::Ok(cluster.api.get(&format!("{APPS}/deployments/causeway-store"))?["spec"]["template"]["spec"].take())
     };
     ensure!(pod()?["nodeName"] == "east-2");
+    let [of_1, of_2] = [0, 1].map(|at| format!("store.address={}", plan.nodes[at].ipv4));
+    for values in [of_1.clone(), format!("store.nodeName=east-1,{of_2}"), format!("store.nodeName=east-1,{of_1}")] {
+        ensure!(!takes(cluster, &values)?, "with {values} the store would lack its address or its data");
+    }
+    cluster.api.delete(&format!("{NODES}/east-2"))?;
+    ensure!(takes(cluster, &format!("store.nodeName=east-1,{of_1}"))?, "the store cannot leave a lost node");
+    cluster.node("east-2", &plan.nodes[1].ipv4.to_string())?;
     // The first upgrade may fail before any pod has started.
     for replicas in [1, 2] {
         cluster.install(&format!("operator.replicas={replicas}"))?;
@@ -37,7 +45,9 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
     let places = places.chain([("east-3", &plan.store_netns, plan.store_ip)]);
     let machines = places.map(|place| Machine::new(cluster, folder.path(), place)).collect::<Result<Vec<_>>>()?;
     let [a, b, c] = &machines[..] else { unreachable!() };
+    let install = |values: &str| cluster.install(&format!("{FIRST_PORT},{values}"));
     let result = (|| {
+        cluster.install(FIRST_PORT)?;
         b.write_as_a_pinned_store()?;
         let mut placer = c.start("causeway-store-placer")?;
         let mut pods = machines.iter().map(|it| it.start("causeway-store").map(Some)).collect::<Result<Vec<_>>>()?;
@@ -66,7 +76,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         let second = has_voters(cluster, &[a, b, c])?;
 
         empty_the_record(cluster)?;
-        cluster.install("operator.replicas=1")?;
+        install("operator.replicas=1")?;
         ensure!(
             has_voters(cluster, &[a, b, c])? == second,
             "an upgrade or an emptied ConfigMap has changed the members"
@@ -89,7 +99,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         ensure!(!can_be_pinned(cluster, c)?, "one of three members has no majority");
         for machine in [c, a] {
             drop(placer);
-            cluster.install(&format!("store.nodeName={}", machine.name))?;
+            install(&format!("store.nodeName={}", machine.name))?;
             placer = c.start("causeway-store-placer")?;
             has_voters(cluster, &[machine])?;
         }
@@ -110,7 +120,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
             cluster.api.request("PUT", &format!("{NODES}/{}", a.name), Some(&node.to_string()))
         };
         cordon(true)?;
-        cluster.install(&format!("store.nodeName={}", b.name))?;
+        install(&format!("store.nodeName={}", b.name))?;
         placer = c.start("causeway-store-placer")?;
         wait_until("the new member's node is labelled", SETTLE, || {
             ensure!(cluster.api.get(&format!("{NODES}/{}", b.name))?["metadata"]["labels"]["causeway/store"] == "true");
@@ -122,23 +132,30 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         pods[1] = Some(b.start("causeway-store")?);
         has_voters(cluster, &[b])?;
 
-        // The store grows again.
+        // The store grows again, at the default port.
         drop(placer);
         cordon(false)?;
         cluster.install("store.nodeName=")?;
+        pods.clear();
+        let _pods = machines.iter().map(|it| it.start("causeway-store")).collect::<Result<Vec<_>>>()?;
         let _placer = c.start("causeway-store-placer")?;
         has_voters(cluster, &[a, b, c])?;
+        ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
+        ensure!(!takes(cluster, FIRST_PORT)?, "the first new pod would not find the others");
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
 }
 
-/// Whether the chart takes this machine's address as `store.address`.
 fn can_be_pinned(cluster: &Cluster, machine: &Machine) -> Result<bool> {
-    let values = format!("--set=store.nodeName={},store.address={}", machine.name, machine.address);
-    match cluster.api.helm(&["upgrade", "causeway", CHART, "--reset-values", "--dry-run=server", &values]) {
+    takes(cluster, &format!("{FIRST_PORT},store.nodeName={},store.address={}", machine.name, machine.address))
+}
+
+/// Whether the chart takes these values, or asks for another upgrade first.
+fn takes(cluster: &Cluster, values: &str) -> Result<bool> {
+    match cluster.api.helm(&["upgrade", "causeway", CHART, "--reset-values", "--dry-run=server", "--set", values]) {
         Ok(_) => Ok(true),
-        Err(error) if format!("{error:#}").contains("First upgrade with store.nodeName") => Ok(false),
+        Err(error) if format!("{error:#}").contains("First upgrade with --set store.") => Ok(false),
         Err(error) => Err(error),
     }
 }

@@ -39,6 +39,12 @@ async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members
     let mut running = members.values_mut().filter(|member| member.is_voter());
     if let ([alone], Some(only), None) = (list.members(), running.next(), running.next()) {
         only.id = Some(alone.id());
+        // After a change of `store.peerPort`, new members would call it at the former port.
+        if let Some(url) = only.address.map(|address| url(address, peer_port))
+            && !alone.peer_urls().contains(&url)
+        {
+            store.member_update(alone.id(), [url]).await.context("change the address of the only member")?;
+        }
     }
     members.retain(|_, member| member.id.is_none_or(|id| list.members().iter().any(|listed| listed.id() == id)));
     ensure!(members.values().any(|member| member.id.is_some()), "the store has none of the recorded members");
