@@ -128,7 +128,10 @@ fn remove(host: &Host) -> Result<()> {
         ensure!(before.contains(trace), "the test looks for {trace:?} in vain:\n{before}");
     }
     let data = host.run(DATA)?;
+    host.run("echo '{apiVersion: v1, kind: Namespace, metadata: {name: applied}}' | causeway apply -f -")?;
+    wait_until("the agent has a copy", WITHIN, || host.run(r#"grep '"applied"' /var/lib/causeway/applied.json"#))?;
     host.run("dpkg --remove causeway")?;
+    host.run(r#"grep -R '"applied"' /etc/causeway/manifests"#).context("0.2.0 would lack the applied objects")?;
     let left = host.run(TRACES)?;
     ensure!(left.is_empty(), "removal leaves:\n{left}");
     ensure!(host.run(DATA)? == data, "removal takes data away: there was\n{data}");
@@ -137,6 +140,13 @@ fn remove(host: &Host) -> Result<()> {
     // After another installation, the host must be back in its cluster.
     host.run("dpkg --install causeway_0.1.0_amd64.deb")?;
     wait_until("the cluster is back", WITHIN, || host.run("causeway status --brief"))?;
+
+    // This package has the version of 0.2.0, which remembered no defaults.
+    host.run(
+        "dpkg --remove causeway; cp -a /var/lib/causeway /srv/state; rm /srv/state/defaults-of
+         echo 'lib-dir: /srv/state' >>/etc/causeway/agent.yaml; dpkg --install causeway_0.1.0_amd64.deb
+         grep 0.2.0 /srv/state/defaults-of",
+    )?;
     host.run("dpkg --purge causeway")?;
     let left = host.run(&[TRACES, DATA, "ls /etc/cni/net.d 2>/dev/null | grep causeway || true"].join("\n"))?;
     ensure!(left.is_empty(), "a purge leaves:\n{left}");

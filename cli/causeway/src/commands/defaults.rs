@@ -29,6 +29,9 @@ pub(crate) struct Args {
     output: Output,
     #[command(flatten)]
     kubernetes: kubernetes::Options,
+    /// For the package's script: print the directory in which this host remembers them
+    #[arg(long, hide = true)]
+    directory: bool,
 }
 
 #[derive(Serialize)]
@@ -62,6 +65,10 @@ pub(crate) struct Installed {
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    if args.directory {
+        print(&format!("{}\n", bootstrap::lib_dir(&bootstrap::Layout::default())?.display()))?;
+        return Ok(ExitCode::SUCCESS);
+    }
     let report = match args.kubernetes.is_given() {
         true => of_cluster(&args.kubernetes.cluster().await?).await?,
         false => of_host(&args.socket).await?,
