@@ -95,6 +95,16 @@ pub(crate) fn is_enabled(unit: &str) -> Result<bool> {
     Ok(shown.is_some_and(|shown| shown.status.success()))
 }
 
+/// Whether the unit or a drop-in may give its process options that the usual files lack.
+pub(crate) fn sets_options(unit: &str) -> Result<bool> {
+    let Some(shown) = systemctl(&["cat"], &[format!("{unit}.service")])? else { return Ok(false) };
+    let text = String::from_utf8_lossy(&shown.stdout);
+    let mut lines = text.lines().filter(|line| !line.trim_start().starts_with(['#', ';']));
+    Ok(lines.any(|line| {
+        ["CAUSEWAY_", "EnvironmentFile", "--lib-dir", "--config-dir"].iter().any(|sign| line.contains(sign))
+    }))
+}
+
 fn is_known(name: &String) -> Result<bool> {
     let shown = systemctl(&["cat"], std::slice::from_ref(name))?;
     Ok(shown.is_some_and(|shown| shown.status.success()))

@@ -62,7 +62,7 @@ pub(super) fn they_outlast_the_store(hosts: &Hosts) -> Result<()> {
 fn with_a_directory_that_only_the_unit_names(server: &Host, newcomer: &Host) -> Result<()> {
     const UNIT: &str = "/lib/systemd/system/causeway-agent.service";
     server.run(&format!(
-        "systemctl stop causeway-agent; mv /var/lib/causeway /var/lib/moved
+        "systemctl stop causeway-agent; cp -a /var/lib/causeway /var/lib/moved
          sed -i '/^.Service.$/a Environment=CAUSEWAY_LIB_DIR=/var/lib/moved' {UNIT}"
     ))?;
     refuses(newcomer, "$(cat /mnt/join)", "start that agent")?;

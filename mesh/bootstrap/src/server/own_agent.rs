@@ -17,6 +17,7 @@ use model::{ClusterName, Defaults};
 use crate::defaults::{defaults_in, lib_dir_of};
 use crate::{Layout, options_of, units};
 
+const UNIT: &str = "causeway-agent";
 /// How long the store has to answer.
 const FOR_THE_STORE: Duration = Duration::from_secs(10);
 const FOR_THE_AGENT: Duration = Duration::from_secs(2);
@@ -68,11 +69,11 @@ impl OwnAgent {
         if let Ok(Ok(options)) = tokio::time::timeout(FOR_THE_AGENT, (self.ask)(socket)).await {
             return Ok(options);
         }
-        let remembered = lib_dir_of(&of_files).join(Defaults::FILE);
+        let has_run_there = lib_dir_of(&of_files).join(Defaults::FILE).exists();
+        let is_doubtful = || anyhow::Ok(units::sets_options(UNIT)? || (!has_run_there && units::is_enabled(UNIT)?));
         ensure!(
-            remembered.exists() || !tokio::task::block_in_place(|| units::is_enabled("causeway-agent"))?,
-            "its agent does not answer and has left no {}, so the cluster's defaults and applied objects are unknown: start that agent",
-            remembered.display()
+            !tokio::task::block_in_place(is_doubtful)?,
+            "its agent does not answer, and its files may not show the cluster's defaults and applied objects: start that agent"
         );
         Ok(of_files)
     }
