@@ -8,6 +8,7 @@ each, and the pods add their addresses, which clients watch. None of this needs 
   {{- fail "store.members=5 cannot stand beside store.nodeName or store.address, which mean one member, nor beside etcd.enabled" }}
 {{- end }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
+{{- $pinnedBefore := include "causeway.storePinnedTo" . | default (dig "metadata" "annotations" "causeway/pinned-before" "" $record) }}
 {{- $members := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson | keys | sortAlpha }}
 {{- /* With the placer gone, nothing would remove other members, or bring the data from another node. */}}
 {{- if and .Values.store.address (not .Values.etcd.enabled) }}
@@ -18,7 +19,7 @@ each, and the pods add their addresses, which clients watch. None of this needs 
     {{- fail (printf (print "store.address is one of %s, but the store is to run on %s. " $steps) (first $owners) $node (first $owners)) }}
   {{- end }}
   {{- /* The data of a node that is gone or down cannot be fetched. */}}
-  {{- range $holder := $members | default (include "causeway.storePinnedTo" . | list | compact) }}
+  {{- range $holder := $members | default (list $pinnedBefore | compact) }}
     {{- $object := lookup "v1" "Node" "" $holder }}
     {{- $isUp := not (empty $object) }}
     {{- range dig "status" "conditions" list $object }}
@@ -41,7 +42,7 @@ apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | nindent 2 }}
   {{- /* A store that has never announced itself has its data on this node. */}}
-  {{- with include "causeway.storePinnedTo" . | default (dig "metadata" "annotations" "causeway/pinned-before" "" $record) }}
+  {{- with $pinnedBefore }}
   annotations: {causeway/pinned-before: {{ quote . }}}
   {{- end }}
 ---

@@ -35,6 +35,7 @@ pub(super) fn a_pinned_store_is_set_free(cluster: &Cluster) -> Result<()> {
     for replicas in [1, 2] {
         cluster.install(&format!("operator.replicas={replicas}"))?;
     }
+    ensure!(!takes(cluster, &of_1)?, "no placer has taken the data from east-2 yet");
     ensure!(pod()?["nodeName"].is_null() && pod()?["nodeSelector"] == json!({"causeway/store": "true"}));
     ["causeway-store", "causeway-store-placer"].iter().try_for_each(|account| cluster.api.log_in(account))
 }
