@@ -38,7 +38,7 @@ const SAME_BOOT_ANSWERS_WITHIN: Duration = Duration::from_secs(2);
 
 const ALARM: &str = "node/registration";
 
-const ID_FILE: &str = "registration-id";
+const ID_FILE: &str = model::Defaults::REGISTRATION_FILE;
 
 /// How far the registration is.
 #[derive(Debug, Clone, PartialEq, Eq)]

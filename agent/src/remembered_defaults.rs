@@ -52,8 +52,7 @@ impl Traces {
             // Also after a way back, because the node has run with those defaults since.
             Self { runs_0_2: true, .. } => Release::V0_2,
             Self { remembered: Some(release), .. } => release,
-            Self { has_run: true, .. } => Release::V0_3,
-            _ => Defaults::NEWEST.release(),
+            Self { has_run, .. } => Defaults::unremembered(has_run).release(),
         }
     }
 }

@@ -36,9 +36,8 @@ pub(crate) fn defaults_in(lib_dir: &Path) -> Result<Defaults> {
     let file = lib_dir.join(Defaults::FILE);
     let release = files::read(&file)?.map(|text| text.trim().parse::<Release>()).transpose();
     let advice = || format!("write the release whose defaults apply into {}, such as 0.3.0", file.display());
-    let has_run = lib_dir.join("registration-id").exists();
-    let unnamed = if has_run { Defaults::V0_3 } else { Defaults::NEWEST };
-    Ok(release.with_context(advice)?.map_or(unnamed, Defaults::nearest))
+    let has_run = lib_dir.join(Defaults::REGISTRATION_FILE).exists();
+    Ok(release.with_context(advice)?.map_or(Defaults::unremembered(has_run), Defaults::nearest))
 }
 
 /// Gives the agent these defaults from its next start on.

@@ -45,6 +45,14 @@ impl Defaults {
     /// The file below an agent's `--lib-dir` that remembers them.
     pub const FILE: &str = "defaults-of";
 
+    /// The file there that every release writes at its first start.
+    pub const REGISTRATION_FILE: &str = "registration-id";
+
+    /// Those of an agent that remembers none. If it has run, then as a release before 0.4.0.
+    pub fn unremembered(has_run: bool) -> Self {
+        if has_run { Self::V0_3 } else { Self::NEWEST }
+    }
+
     /// The nearest ones to those of any release.
     pub fn nearest(release: Release) -> Self {
         Self::ALL.into_iter().rfind(|known| known.0 <= release).unwrap_or(Self::V0_2)
