@@ -10,6 +10,7 @@
 
 mod config;
 mod connection_limiter;
+mod failover;
 mod name_in_use;
 mod own_agent;
 

@@ -14,12 +14,12 @@ use clustermesh::WriteBack;
 use kvstore::Backend;
 use model::{ClusterName, Defaults};
 
+use super::failover;
 use crate::defaults::{defaults_in, lib_dir_of};
 use crate::{Layout, options_of, units};
 
 const UNIT: &str = "causeway-agent";
-/// How long the store has to answer.
-const FOR_THE_STORE: Duration = Duration::from_secs(10);
+/// How long the agent has to answer.
 const FOR_THE_AGENT: Duration = Duration::from_secs(2);
 /// Between two looks for the directory of the remote clusters.
 const RETRY: Duration = Duration::from_secs(10);
@@ -42,13 +42,13 @@ impl OwnAgent {
     pub(super) async fn admit(&self) -> Result<Defaults> {
         let options = self.options().await?;
         let lib_dir = lib_dir_of(&options);
-        let checks = async {
+        let checks = || async {
             if let Some(remotes) = self.remotes(&options) {
                 remotes.once().await?;
             }
             self.check_applied_objects(&lib_dir.join(k8s::APPLIED_COPY)).await
         };
-        tokio::time::timeout(FOR_THE_STORE, checks).await.context("the cluster's store does not answer")??;
+        failover::retry(checks).await?;
         defaults_in(&lib_dir)
     }
 
