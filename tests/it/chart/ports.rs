@@ -46,3 +46,15 @@ fn a_clash_is_refused_unless_different_nodes_would_do() {
         );
     });
 }
+
+/// A pod with a new `store.port` came to the node of an old one, and could not lock the data.
+#[test]
+fn members_of_the_store_keep_apart_whatever_their_ports() {
+    with_helm(|| {
+        let objects = Objects::of("store.port=12479");
+        let pod = &objects.get("Deployment", "causeway-store")["spec"]["template"];
+        let apart = &pod["spec"]["affinity"]["podAntiAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"][0];
+        assert_eq!(apart["topologyKey"], "kubernetes.io/hostname");
+        assert_eq!(apart["labelSelector"]["matchLabels"]["k8s-app"], pod["metadata"]["labels"]["k8s-app"]);
+    });
+}

@@ -9,7 +9,8 @@ each, and the pods add their addresses, which clients watch. None of this needs 
 {{- end }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
 {{- $pinnedBefore := include "causeway.storePinnedTo" . | default (dig "metadata" "annotations" "causeway/pinned-before" "" $record) }}
-{{- $members := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson | keys | sortAlpha }}
+{{- $recorded := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson }}
+{{- $members := keys $recorded | sortAlpha }}
 {{- /* With the placer gone, nothing would remove other members, or bring the data from another node. */}}
 {{- if and .Values.store.address (not .Values.etcd.enabled) }}
   {{- $node := include "causeway.storeNode" . }}
@@ -33,8 +34,10 @@ each, and the pods add their addresses, which clients watch. None of this needs 
 {{- if and (gt (len $members) 1) (not .Values.etcd.enabled) }}
   {{- $running := lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | toJson }}
   {{- $port := regexFind "--peer-port=[0-9]+" $running | trimPrefix "--peer-port=" }}
+  {{- /* After a rollback the Deployment may name another port than the members use. The placer of 0.3.0 has recorded none. */}}
+  {{- range $recorded }}{{ $port = .peerPort | default $port }}{{ end }}
   {{- if and $port (ne (int $port) (int .Values.store.peerPort)) }}
-    {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %s. First upgrade with --set store.members=1, and wait until the other members have left" $port) }}
+    {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %v. First upgrade with --set store.members=1, and wait until the other members have left" $port) }}
   {{- end }}
 {{- end }}
 {{- if include "causeway.storeAnnounces" . }}

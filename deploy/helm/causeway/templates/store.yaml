@@ -29,6 +29,11 @@ spec:
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false", karpenter.sh/do-not-disrupt: "true"}
     spec:
       {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
+      {{- if $announces }}
+        {{- /* The port alone would not keep a new pod away from an old one while store.port changes. */}}
+        {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "k8s-app" "causeway-store")) }}
+        {{- $_ := set $place "affinity" (dict "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $apart))) }}
+      {{- end }}
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
       {{- if $announces }}
       serviceAccountName: causeway-store
@@ -76,7 +81,6 @@ spec:
             - --trusted-ca-file=/etc/causeway/server/ca.crt
             - --client-cert-auth
             {{- include "causeway.items" $store.extraArgs | nindent 12 }}
-          # By the ports the scheduler keeps members on different nodes.
           ports:
             - {name: client, containerPort: {{ $store.port }}}
             {{- if .Values.prometheus.enabled }}

@@ -143,6 +143,15 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         has_voters(cluster, &[a, b, c])?;
         ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
         ensure!(!takes(cluster, FIRST_PORT)?, "the first new pod would not find the others");
+        // As after a rollback, which the chart cannot refuse.
+        let path = format!("{APPS}/deployments/causeway-store");
+        let replace = |from: &str, to: &str| {
+            let changed = cluster.api.get(&path)?.to_string().replace(from, to);
+            cluster.api.request("PUT", &path, Some(&changed))
+        };
+        replace("--peer-port=12380", "--peer-port=12390")?;
+        ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
+        replace("--peer-port=12390", "--peer-port=12380")?;
         Ok(())
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))

@@ -17,6 +17,10 @@ pub(super) fn url(address: IpAddr, port: u16) -> String {
     format!("https://{}", SocketAddr::new(address, port))
 }
 
+fn port_of(url: &str) -> Option<u16> {
+    url.rsplit_once(':')?.1.parse().ok()
+}
+
 /// Removes, adds and promotes members, and notes in `members` what they are now. `root` is the client file of the user root.
 pub(super) async fn update(
     root: &EtcdConfig,
@@ -69,7 +73,10 @@ async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members
     // A member gets its name when it has caught up.
     for listed in list.members().iter().filter(|listed| !listed.name().is_empty()) {
         let role = if listed.is_learner() { Role::Learner } else { Role::Voter };
-        members.values_mut().filter(|it| it.id == Some(listed.id())).for_each(|it| it.role = Some(role));
+        for member in members.values_mut().filter(|it| it.id == Some(listed.id())) {
+            member.role = Some(role);
+            member.peer_port = listed.peer_urls().first().and_then(|url| port_of(url));
+        }
     }
     Ok(())
 }

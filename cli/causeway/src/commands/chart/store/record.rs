@@ -29,6 +29,8 @@ pub(super) struct Member {
     pub(super) role: Option<Role>,
     /// From its pod.
     pub(super) address: Option<IpAddr>,
+    /// Where the other members call it. The chart compares `store.peerPort` with this.
+    pub(super) peer_port: Option<u16>,
     pub(super) loss: Option<Loss>,
 }
 
