@@ -122,6 +122,9 @@ const TRACES: &str = "
 /// Lists the data and the configuration.
 const DATA: &str = "ls -d /var/lib/causeway* /etc/causeway /etc/systemd/system/*.wants/causeway-* 2>/dev/null || true";
 
+/// Where 0.2.0 finds the applied objects.
+const FOR_0_2: &str = "/etc/causeway/manifests/zzz-applied-for-0.2.0.json";
+
 fn remove(host: &Host) -> Result<()> {
     let before = host.run(TRACES)?;
     for trace in ["/sys/fs/bpf/causeway", "causeway_vxlan", "lxc", "05-causeway.conflist"] {
@@ -130,7 +133,9 @@ fn remove(host: &Host) -> Result<()> {
     let data = host.run(DATA)?;
     host.run("echo '{apiVersion: v1, kind: Namespace, metadata: {name: applied}}' | causeway apply -f -")?;
     wait_until("the agent has a copy", WITHIN, || host.run(r#"grep '"applied"' /var/lib/causeway/applied.json"#))?;
-    host.run("dpkg --remove causeway")?;
+    let said = host.run("dpkg --remove causeway")?;
+    ensure!(said.contains(&format!("0.3.0, remove {FOR_0_2}")), "0.3.0 would miss deletes, unannounced:\n{said}");
+    ensure!(said.contains("0.2.0 may not start") && said.contains("enable-hubble"), "{said}");
     host.run(r#"grep -R '"applied"' /etc/causeway/manifests"#).context("0.2.0 would lack the applied objects")?;
     let left = host.run(TRACES)?;
     ensure!(left.is_empty(), "removal leaves:\n{left}");
@@ -140,6 +145,8 @@ fn remove(host: &Host) -> Result<()> {
     // After another installation, the host must be back in its cluster.
     host.run("dpkg --install causeway_0.1.0_amd64.deb")?;
     wait_until("the cluster is back", WITHIN, || host.run("causeway status --brief"))?;
+    let said = host.run(&format!("/var/lib/dpkg/info/causeway.prerm upgrade 0.3.0; test ! -L {FOR_0_2}"))?;
+    ensure!(said.contains("from 0.3.0 to 0.2.0"), "{said}");
 
     // This package has the version of 0.2.0, which remembered no defaults.
     host.run(

@@ -7,6 +7,7 @@ mod host;
 mod losses;
 mod marked_lines;
 mod options_file;
+mod package;
 mod running_agent;
 mod store;
 mod store_files;
@@ -28,7 +29,7 @@ use super::host::Host;
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// The release that is going to run: 0.2.0 or 0.3.0
-    #[arg(value_name = "RELEASE", value_parser = older, required_unless_present_any = ["undo", "unprepared"])]
+    #[arg(value_name = "RELEASE", value_parser = older, required_unless_present_any = ["undo", "next_package"])]
     release: Option<Defaults>,
     /// Accept what is lost
     #[arg(long, short)]
@@ -36,9 +37,9 @@ pub(crate) struct Args {
     /// Turn on again what an earlier run has turned off on this host. It needs --force if that cuts off other hosts
     #[arg(long, conflicts_with = "release")]
     undo: bool,
-    /// For the package's script: 0.2.0 is being installed
+    /// For the package's script: what takes its place
     #[arg(long, hide = true, conflicts_with_all = ["release", "force", "undo"])]
-    unprepared: bool,
+    next_package: Option<package::Next>,
     #[command(flatten)]
     host: Host,
     #[command(flatten)]
@@ -46,6 +47,10 @@ pub(crate) struct Args {
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    if let Some(next) = args.next_package {
+        package::make_way(&args.host.layout(), next).await?;
+        return Ok(ExitCode::SUCCESS);
+    }
     match args.release {
         Some(release) if args.kubernetes.is_given() => {
             let cluster = args.kubernetes.cluster().await?;
@@ -63,7 +68,6 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 "--undo is for plain hosts. With Helm, set the values again, and turn encryption on by the steps of docs/encryption.md"
             )
         }
-        None if args.unprepared => applied::keep_unprepared(&args.host.layout()).await?,
         None => tokio::task::block_in_place(|| undo::run(&args.host, args.force))?,
     }
     Ok(ExitCode::SUCCESS)

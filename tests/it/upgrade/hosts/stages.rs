@@ -127,7 +127,7 @@ fn a_policy_that_the_agent_has_missed_is_kept(scene: &Scene) -> Result<()> {
         .hosts
         .host("a1")?
         .run(&CLOSE_LATE.replace("name: late", "name: missed").replace("[late, later, last]", "[missed]"))?;
-    a4.run("causeway prepare-downgrade --unprepared; grep -R missed /etc/causeway/manifests")?;
+    a4.run("causeway prepare-downgrade --next-package=0.2.0; grep -R missed /etc/causeway/manifests")?;
     // Nothing tells a second run whether the first has reached the agent.
     refuses(a4, "causeway prepare-downgrade 0.2.0 --force --wait 1s", "has not started")?;
     a4.run("systemctl start causeway-agent")?;

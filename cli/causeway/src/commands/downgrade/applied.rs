@@ -2,7 +2,7 @@
 //!
 //! That gets a link to the agent's copy of them, so it is never out of date. The copy is one list, and 0.2.0 reads a whole list
 //! for each of its items, so many objects are written to a folder instead; likewise if the agent has missed a change. Our agent
-//! passes over both.
+//! passes over both. That of 0.3.0 takes them for a user's files, and so misses deletes.
 
 use std::collections::BTreeMap;
 use std::fs::{self, OpenOptions};
@@ -50,27 +50,18 @@ struct List {
     items: Vec<Value>,
 }
 
-/// For the moment in which a package of 0.2.0 is installed. It cannot be refused, but it must open no pod.
-pub(super) async fn keep_unprepared(layout: &Layout) -> Result<()> {
-    let Some(plan) = Plan::of_host(layout).await? else { return Ok(()) };
-    let was_prepared = plan.places.link.is_symlink() || plan.places.folder.exists();
-    if let Some(doubt) = plan.doubt() {
-        eprintln!("causeway: {}", doubt.text);
-    }
-    if was_prepared {
-        plan.carry_out()?;
-    } else if !plan.objects.is_empty() || plan.copy.exists() {
-        plan.carry_out()?;
-        let loss = plan.loss().text;
-        eprintln!("causeway: `causeway prepare-downgrade 0.2.0` was not run, so 0.2.0 may not start. {loss}");
-    }
-    Ok(())
+/// Whether the agent has ever had an applied object.
+pub(super) fn has_copy(layout: &Layout) -> Result<bool> {
+    Ok(bootstrap::lib_dir(layout)?.join(k8s::APPLIED_COPY).exists())
 }
 
-pub(super) fn remove(layout: &Layout) -> Result<()> {
-    let Some(places) = manifests(layout)?.as_deref().map(Places::below) else { return Ok(()) };
+/// Returns whether there was anything to remove.
+pub(super) fn remove(layout: &Layout) -> Result<bool> {
+    let Some(places) = manifests(layout)?.as_deref().map(Places::below) else { return Ok(false) };
+    let was_there = places.are_in_use();
     files::remove(&places.link)?;
-    files::remove(&places.folder)
+    files::remove(&places.folder)?;
+    Ok(was_there)
 }
 
 fn manifests(layout: &Layout) -> Result<Option<String>> {
@@ -156,17 +147,20 @@ impl Plan {
         )))
     }
 
+    /// Whether the cluster uses applied objects, or an earlier run must be renewed.
+    pub(super) fn is_needed(&self) -> bool {
+        !self.objects.is_empty() || self.copy.exists() || self.places.are_in_use()
+    }
+
     pub(super) fn loss(&self) -> Loss {
-        let how = match self.can_link {
-            true => format!("through the link {}", self.places.link.display()),
-            false => format!(
-                "through a copy in {}, which only this command and the package renew. Remove it if you go on to 0.3.0",
-                self.places.folder.display()
-            ),
+        let (how, place) = match self.can_link {
+            true => ("a link", self.places.link.display()),
+            false => ("a copy that only this command and the package renew", self.places.folder.display()),
         };
         Loss::other(format!(
             "`causeway apply` and `delete` no longer reach this host, nor one that joins later. Here the applied objects stay in \
-             force {how}. If another file has one of them too, the status is `degraded` until you remove it from that file"
+             force through {how}. If another file has one of them too, the status is `degraded` until you remove it from that \
+             file. IF YOU INSTALL 0.3.0, remove {place} then: it would keep deleted policies in force"
         ))
     }
 
@@ -214,6 +208,10 @@ impl Places {
     fn below(manifests: &str) -> Self {
         let folder = Path::new(manifests).join(APPLIED_FOR_0_2);
         Self { link: folder.with_added_extension("json"), folder }
+    }
+
+    fn are_in_use(&self) -> bool {
+        self.link.is_symlink() || self.folder.exists()
     }
 }
 

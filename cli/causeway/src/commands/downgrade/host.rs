@@ -103,7 +103,7 @@ impl Plan {
         match &self.applied {
             Some(applied) => applied.carry_out()?,
             // 0.3.0 would find each applied object twice.
-            None => applied::remove(&layout)?,
+            None => drop(applied::remove(&layout)?),
         }
         let files = || self.files.iter().map(|options| &options.file).chain(self.store_files.iter().flatten());
         files().try_for_each(MarkedFile::write)?;

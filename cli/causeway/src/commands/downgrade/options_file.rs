@@ -41,9 +41,14 @@ impl OptionsFile {
         Ok(Self { file, refused })
     }
 
-    pub(super) fn loss(&self) -> Option<Loss> {
+    /// Separated by commas; `None` if there are none.
+    pub(super) fn refused_names(&self) -> Option<String> {
         let names: Vec<&str> = self.refused.keys().map(String::as_str).collect();
-        (!names.is_empty()).then(|| Loss::other(format!("{} loses {}", self.file.path().display(), names.join(", "))))
+        (!names.is_empty()).then(|| names.join(", "))
+    }
+
+    pub(super) fn loss(&self) -> Option<Loss> {
+        Some(Loss::other(format!("{} loses {}", self.file.path().display(), self.refused_names()?)))
     }
 }
 

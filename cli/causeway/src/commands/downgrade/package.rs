@@ -1,0 +1,70 @@
+//! What the package does when an older one replaces it, or may follow its removal.
+//!
+//! dpkg would ignore a refusal. So this keeps the applied policies in force, and warns of what a preparation would have changed.
+
+use anyhow::Result;
+use bootstrap::Layout;
+use model::Defaults;
+
+use super::applied;
+use super::options_file::{self, OptionsFile};
+
+/// The package that comes next.
+#[derive(Clone, Copy, clap::ValueEnum)]
+pub(super) enum Next {
+    #[value(name = "0.2.0")]
+    V0_2,
+    #[value(name = "0.3.0")]
+    V0_3,
+    /// This one is being removed.
+    Unknown,
+}
+
+pub(super) async fn make_way(layout: &Layout, next: Next) -> Result<()> {
+    match next {
+        Next::V0_2 => {
+            warn_of_options(layout, Defaults::V0_2);
+            keep_applied_objects(layout).await
+        }
+        Next::V0_3 => {
+            warn_of_options(layout, Defaults::V0_3);
+            if applied::remove(layout)? {
+                eprintln!(
+                    "causeway: removed the applied objects that were kept for 0.2.0, because 0.3.0 reads them from the store. If you \
+                     go on from 0.3.0 to 0.2.0, THEIR PODS ARE OPEN unless you write them into files first"
+                );
+            }
+            Ok(())
+        }
+        Next::Unknown if !applied::has_copy(layout)? && bootstrap::membership(layout)?.is_none() => Ok(()),
+        Next::Unknown => {
+            warn_of_options(layout, Defaults::V0_2);
+            warn_of_options(layout, Defaults::V0_3);
+            keep_applied_objects(layout).await
+        }
+    }
+}
+
+async fn keep_applied_objects(layout: &Layout) -> Result<()> {
+    let Some(plan) = applied::Plan::of_host(layout).await? else { return Ok(()) };
+    if let Some(doubt) = plan.doubt() {
+        eprintln!("causeway: under 0.2.0: {}", doubt.text);
+    }
+    if plan.is_needed() {
+        plan.carry_out()?;
+        eprintln!("causeway: under 0.2.0: {}", plan.loss().text);
+    }
+    Ok(())
+}
+
+fn warn_of_options(layout: &Layout, older: Defaults) {
+    for path in options_file::paths(layout) {
+        match OptionsFile::read(&path, older).map(|file| file.refused_names()) {
+            Ok(None) => {}
+            Ok(Some(names)) => {
+                eprintln!("causeway: {older} may not start until you remove these from {}: {names}", path.display());
+            }
+            Err(error) => eprintln!("causeway: cannot check the options for {older}: {error:#}"),
+        }
+    }
+}
