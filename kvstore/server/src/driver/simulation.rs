@@ -13,7 +13,7 @@ use std::{collections::BTreeMap, ops::Range, panic::AssertUnwindSafe};
 use world::World;
 
 /// What every set of seeds must have reached, or its passing would say little.
-const REACHED: [&str; 10] = [
+const REACHED: [&str; 11] = [
     "snapshot installed",
     "log truncated",
     "member promoted",
@@ -21,6 +21,7 @@ const REACHED: [&str; 10] = [
     "removed member stopped",
     "lease ended",
     "lease renewed",
+    "user deleted",
     "user refused",
     "lost data noticed",
     "power cut in a write",

@@ -9,7 +9,7 @@ use rand::Rng;
 use super::{
     checks::{Call, History, Op},
     machine::member,
-    world::{Event, Verdict, World},
+    world::{Event, Phase, Verdict, World},
 };
 use crate::{
     core::{
@@ -30,8 +30,9 @@ pub(super) enum Task {
     AddUser(u32),
     GrantUser(u32),
     DeleteUser(u32),
-    /// A write that ends the run.
-    Finish,
+    /// These two end the run. Either may hang for good while the other works.
+    LastWrite,
+    LastRead,
 }
 
 #[derive(Debug)]
@@ -93,13 +94,13 @@ impl World {
     }
 
     pub(super) fn act_as_clients(&mut self) -> Verdict {
-        let pause = if self.is_stormy { self.random.random_range(1..100) } else { 100 };
+        let pause = if self.phase == Phase::Storm { self.random.random_range(1..100) } else { 100 };
         self.after(pause, Event::Client);
         if self.clients.is_set_up() && self.clients.tasks[1].0.is_empty() && !self.clients.is_finishing {
             let next = self.clients.user + 1;
-            if !self.is_stormy {
+            if self.phase == Phase::Calm {
                 self.clients.is_finishing = true;
-                self.clients.tasks[1].0.push_back(Task::Finish);
+                self.clients.tasks[1].0.extend([Task::LastWrite, Task::LastRead]);
             } else if self.random.random_ratio(1, 20) {
                 self.clients.user = next;
                 self.clients.tasks[1].0.extend([
@@ -117,10 +118,11 @@ impl World {
                 self.ask(Op::Task(task))?;
             }
         }
-        let op = match self.is_stormy {
-            true => self.choose(),
-            false if self.clients.is_finishing && !self.clients.tasks[1].0.is_empty() => Op::Disarm(self.any_member()),
-            false => return Ok(()),
+        let op = match self.phase {
+            Phase::Storm => self.choose(),
+            // A disk that was full has left its alarm.
+            Phase::Calm if !self.clients.tasks[1].0.is_empty() => Op::Disarm(self.any_member()),
+            Phase::SetUp | Phase::Calm => return Ok(()),
         };
         self.ask(op)
     }
@@ -162,6 +164,7 @@ impl World {
             Task::Add(id) => {
                 self.add_machine(Members { is_joining: true, ..Members::new((1..=id).map(member).collect()) })
             }
+            Task::DeleteUser(1..) => self.reach("user deleted"),
             Task::Promote(_) => self.reach("member promoted"),
             Task::Remove(id) => {
                 self.machines[id as usize - 1].is_gone = true;
@@ -215,7 +218,8 @@ fn request(op: Op, number: usize) -> Request {
     let change = |action, member| Request::ChangeMembers(Box::new(MemberChange::new(action, member)));
     match op {
         Op::Put { key, lease, .. } => with_bytes(Request::Put, put(key, lease)),
-        Op::Task(Task::Finish) => with_bytes(Request::Put, put(99, 0)),
+        Op::Task(Task::LastWrite) => with_bytes(Request::Put, put(99, 0)),
+        Op::Task(Task::LastRead) => Request::Range(pb::RangeRequest { key: text(99), ..Default::default() }),
         Op::Swap { key, expected } => {
             let (target, target_union) =
                 (pb::compare::CompareTarget::Mod as i32, Some(pb::compare::TargetUnion::ModRevision(expected)));

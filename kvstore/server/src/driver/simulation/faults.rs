@@ -4,13 +4,13 @@ use rand::Rng;
 
 use super::{
     machine::Machine,
-    world::{Event, Verdict, World},
+    world::{Event, Phase, Verdict, World},
 };
 use crate::disk::fake::FaultyFiles;
 
 impl World {
     pub(super) fn strike(&mut self) -> Verdict {
-        if !self.is_stormy {
+        if self.phase != Phase::Storm {
             return Ok(());
         }
         let (at, other, time) = (self.pick(true), self.pick(false), self.random.random_range(100..5_000));
@@ -81,7 +81,7 @@ impl World {
     }
 
     pub(super) fn heal(&mut self) {
-        self.is_stormy = false;
+        self.phase = Phase::Calm;
         self.network = Default::default();
         self.machines.iter().for_each(|machine| machine.files.leave_room(1 << 30));
         self.tell("no more faults".to_owned());

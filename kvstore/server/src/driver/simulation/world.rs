@@ -20,6 +20,13 @@ pub(super) type Verdict = Result<(), String>;
 const STORM: Time = 20_000;
 const CALM: Time = 60_000;
 
+#[derive(Clone, Copy, PartialEq)]
+pub(super) enum Phase {
+    SetUp,
+    Storm,
+    Calm,
+}
+
 pub(super) enum Event {
     Client,
     Fault,
@@ -66,7 +73,7 @@ pub(super) struct World {
     /// Faults and what came of them.
     pub(super) story: Vec<String>,
     pub(super) reached: BTreeMap<&'static str, u64>,
-    pub(super) is_stormy: bool,
+    pub(super) phase: Phase,
 }
 
 impl World {
@@ -83,7 +90,7 @@ impl World {
             history: History::default(),
             story: Vec::new(),
             reached: BTreeMap::new(),
-            is_stormy: false,
+            phase: Phase::SetUp,
         }
     }
 
@@ -92,7 +99,7 @@ impl World {
         self.found(founders);
         self.after(0, Event::Client);
         self.run_until("set-up ends", 20_000, |world| world.clients.is_set_up())?;
-        self.is_stormy = true;
+        self.phase = Phase::Storm;
         self.after(500, Event::Fault);
         let end = self.now + STORM;
         self.run_until("time passes", 2 * STORM, |world| world.now >= end)?;
@@ -137,7 +144,7 @@ impl World {
         }
         let delay = if is_bad { self.random.random_range(1..150) } else { 1 };
         self.after(delay, Event::Message(to, envelope.encode_to_vec()));
-        if self.is_stormy && self.random.random_ratio(1, if is_bad { 5 } else { 50 }) {
+        if self.phase == Phase::Storm && self.random.random_ratio(1, if is_bad { 5 } else { 50 }) {
             let delay = self.random.random_range(1..4_000);
             self.after(delay, Event::Message(to, envelope.encode_to_vec()));
         }
