@@ -37,7 +37,7 @@ each, and the pods add their addresses, which clients watch. None of this needs 
   {{- /* After a rollback the Deployment may name another port than the members use. The placer of 0.3.0 has recorded none. */}}
   {{- range $recorded }}{{ $port = .peerPort | default $port }}{{ end }}
   {{- if and $port (ne (int $port) (int .Values.store.peerPort)) }}
-    {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %v. First upgrade with --set store.members=1, and wait until the other members have left" $port) }}
+    {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %v. First upgrade with --set store.members=1,store.peerPort=%v and wait until the other members have left" $port $port) }}
   {{- end }}
 {{- end }}
 {{- if include "causeway.storeAnnounces" . }}
