@@ -136,6 +136,7 @@ fn remove(host: &Host) -> Result<()> {
     let said = host.run("dpkg --remove causeway")?;
     ensure!(said.contains(&format!("0.3.0, remove {FOR_0_2}")), "0.3.0 would miss deletes, unannounced:\n{said}");
     ensure!(said.contains("0.2.0 may not start") && said.contains("enable-hubble"), "{said}");
+    ensure!(!said.contains("store.yaml"), "{said}");
     host.run(r#"grep -R '"applied"' /etc/causeway/manifests"#).context("0.2.0 would lack the applied objects")?;
     let left = host.run(TRACES)?;
     ensure!(left.is_empty(), "removal leaves:\n{left}");
@@ -147,6 +148,9 @@ fn remove(host: &Host) -> Result<()> {
     wait_until("the cluster is back", WITHIN, || host.run("causeway status --brief"))?;
     let said = host.run(&format!("/var/lib/dpkg/info/causeway.prerm upgrade 0.3.0; test ! -L {FOR_0_2}"))?;
     ensure!(said.contains("from 0.3.0 to 0.2.0"), "{said}");
+    host.run("echo 'backup-dir: /var/backups' >>/etc/causeway/store.yaml")?;
+    let said = host.run("/var/lib/dpkg/info/causeway.prerm upgrade 0.1.0")?;
+    ensure!(said.contains("does not start with /etc/causeway/store.yaml"), "{said}");
 
     // This package has the version of 0.2.0, which remembered no defaults.
     host.run(

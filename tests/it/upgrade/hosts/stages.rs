@@ -44,7 +44,7 @@ pub(super) fn the_first_host_goes_ahead(scene: &Scene) -> Result<()> {
 pub(super) fn hosts_that_are_behind_are_named(scene: &Scene) -> Result<()> {
     let a1 = scene.hosts.host("a1")?;
     let applied = a1.run(CLOSE_LATE)?;
-    ensure!(applied.contains("may not hold on a2"), "{applied}");
+    ensure!(applied.contains("may not hold on a2") && applied.contains("no file replaces"), "{applied}");
     for command in ["causeway status", "causeway doctor"] {
         says(a1, command, |printed| printed.contains("0.3.0 or older on a2") && printed.contains("may not hold"))?;
     }

@@ -7,7 +7,9 @@ use bootstrap::Layout;
 use model::Defaults;
 
 use super::applied;
+use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
+use super::store_files::StoreOptions;
 
 /// The package that comes next.
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -22,10 +24,7 @@ pub(super) enum Next {
 
 pub(super) async fn make_way(layout: &Layout, next: Next) -> Result<()> {
     match next {
-        Next::V0_2 => {
-            warn_of_options(layout, Defaults::V0_2);
-            keep_applied_objects(layout).await
-        }
+        Next::V0_2 => make_way_for_0_2(layout).await,
         Next::V0_3 => {
             warn_of_options(layout, Defaults::V0_3);
             if applied::remove(layout)? {
@@ -38,14 +37,15 @@ pub(super) async fn make_way(layout: &Layout, next: Next) -> Result<()> {
         }
         Next::Unknown if !applied::has_copy(layout)? && bootstrap::membership(layout)?.is_none() => Ok(()),
         Next::Unknown => {
-            warn_of_options(layout, Defaults::V0_2);
             warn_of_options(layout, Defaults::V0_3);
-            keep_applied_objects(layout).await
+            make_way_for_0_2(layout).await
         }
     }
 }
 
-async fn keep_applied_objects(layout: &Layout) -> Result<()> {
+async fn make_way_for_0_2(layout: &Layout) -> Result<()> {
+    warn_of_options(layout, Defaults::V0_2);
+    warn_of_store(layout);
     let Some(plan) = applied::Plan::of_host(layout).await? else { return Ok(()) };
     if let Some(doubt) = plan.doubt() {
         eprintln!("causeway: under 0.2.0: {}", doubt.text);
@@ -66,5 +66,18 @@ fn warn_of_options(layout: &Layout, older: Defaults) {
             }
             Err(error) => eprintln!("causeway: cannot check the options for {older}: {error:#}"),
         }
+    }
+}
+
+/// To remove its options would not do for a store that has had several members.
+fn warn_of_store(layout: &Layout) {
+    match MarkedFile::read(&layout.store()).and_then(StoreOptions::of) {
+        Ok(options) if options.file.has_changed() => eprintln!(
+            "causeway: the store of 0.2.0 does not start with {}. To go back to it, install this package again, and run `causeway \
+             prepare-downgrade 0.2.0` first",
+            layout.store().display()
+        ),
+        Ok(_) => {}
+        Err(error) => eprintln!("causeway: cannot check the store's options for 0.2.0: {error:#}"),
     }
 }

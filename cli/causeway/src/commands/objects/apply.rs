@@ -57,6 +57,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     }
     if let Some(loss) = store.nodes_behind().await?.without_applied_objects() {
         eprintln!("warning: {loss}. Finish the upgrade, or copy the files to /etc/causeway/manifests there");
+        eprintln!("warning: on a host that has gone back to 0.2.0, no file replaces an object that was applied before");
     }
     let dry = if args.dry_run { " (dry run)" } else { "" };
     let mut said: String = same.iter().map(|(name, _)| format!("{} unchanged{dry}\n", title(name))).collect();
