@@ -5,7 +5,6 @@
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use tokio::time::{Instant, timeout_at};
 
 /// For all attempts together.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -13,17 +12,18 @@ const PAUSE: Duration = Duration::from_millis(250);
 
 /// Repeats `attempt` while the store is unavailable, so it must be idempotent. In the end it fails with the last error.
 pub(super) async fn retry<T, F: Future<Output = Result<T>>>(attempt: impl Fn() -> F) -> Result<T> {
-    let deadline = Instant::now() + TIMEOUT;
     let mut last_error = anyhow!("the cluster's store does not answer");
-    while Instant::now() < deadline {
-        match timeout_at(deadline, attempt()).await {
-            Ok(Err(error)) if is_retryable(&error) => last_error = error,
-            Ok(answer) => return answer,
-            Err(_) => break,
+    let attempts = async {
+        loop {
+            match attempt().await {
+                Err(error) if is_retryable(&error) => last_error = error,
+                answer => return answer,
+            }
+            runtime::sleep(PAUSE).await;
         }
-        runtime::sleep(PAUSE).await;
-    }
-    Err(last_error)
+    };
+    let answer = tokio::time::timeout(TIMEOUT, attempts).await;
+    answer.unwrap_or(Err(last_error))
 }
 
 fn is_retryable(error: &anyhow::Error) -> bool {
@@ -35,6 +35,7 @@ mod tests {
     use anyhow::Context;
     use kvstore::fake::Fake;
     use kvstore::{Backend, Range};
+    use tokio::time::Instant;
 
     use super::*;
 
