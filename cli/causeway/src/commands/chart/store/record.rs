@@ -29,7 +29,8 @@ pub(super) struct Member {
     pub(super) role: Option<Role>,
     /// From its pod.
     pub(super) address: Option<IpAddr>,
-    /// Where the other members call it. The chart compares `store.peerPort` with this.
+    /// Where the other members call it. The chart compares `store.peerPort` with this. 0.3.0 recorded none.
+    #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) peer_port: Option<u16>,
     pub(super) loss: Option<Loss>,
 }
