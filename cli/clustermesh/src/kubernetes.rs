@@ -68,8 +68,8 @@ impl Helm {
         for Change { installation: Installation { cluster, .. }, release, values } in changes {
             let release = release.as_ref().with_context(|| {
                 format!(
-                    "context {} has no Helm release of Causeway in namespace {}: give --helm-release-name, or print the \
-                     values with --dry-run and add them to yours",
+                    "context {} has no Helm release of Causeway in namespace {}, or the chart has been applied without Helm \
+                     since: give --helm-release-name, or print the values with --dry-run and add them to yours",
                     cluster.context, cluster.namespace
                 )
             })?;

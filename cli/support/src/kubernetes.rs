@@ -127,6 +127,11 @@ impl Cluster {
         })
     }
 
+    /// The DaemonSet of the agents.
+    pub async fn agent_daemon_set(&self) -> Result<Option<Value>> {
+        self.get(&format!("/apis/apps/v1/namespaces/{}/daemonsets/causeway", self.namespace)).await
+    }
+
     /// A Secret in Causeway's namespace.
     pub async fn secret(&self, name: &str) -> Result<Option<Value>> {
         self.get(&format!("{}/{name}", self.path("secrets"))).await

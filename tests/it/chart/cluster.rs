@@ -54,6 +54,7 @@ fn a_release_goes_through_its_life() {
         .stage("unread values", in_cluster(way_back::the_chart_of_0_2_loses_only_what_is_named))
         .stage("a failed upgrade", in_cluster(way_back::a_failed_upgrade_is_named_and_keeps_the_defaults))
         .stage("without Helm", in_cluster(way_back::without_helm_the_values_keep_the_authorities))
+        .stage("after Helm", in_cluster(way_back::what_was_applied_after_helm_stays))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))

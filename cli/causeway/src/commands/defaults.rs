@@ -60,7 +60,7 @@ struct Nodes {
 pub(crate) struct Installed {
     pub(crate) defaults: Defaults,
     pub(crate) options: Options,
-    /// `None` if the objects were not applied by Helm.
+    /// `None` if the objects were not applied by Helm, or not last.
     pub(crate) release: Option<kubernetes::Release>,
 }
 
@@ -134,9 +134,7 @@ impl Installed {
         let config = cluster.config().await?;
         let mut options: Options =
             serde_json::from_value(config["data"].clone()).context("understand causeway-config")?;
-        let agents =
-            cluster.get(&format!("/apis/apps/v1/namespaces/{}/daemonsets/causeway", cluster.namespace)).await?;
-        options.0.extend(agents.iter().flat_map(container::options));
+        options.0.extend(cluster.agent_daemon_set().await?.iter().flat_map(container::options));
         let release = kubernetes::Release::read(cluster, &kubernetes::release_name(&config)).await?;
         let defaults = options.defaults()?.with_context(|| about_older_chart(cluster, release.as_ref()))?;
         Ok(Self { defaults, options, release })

@@ -85,10 +85,14 @@ pub(crate) async fn install(args: Install) -> Result<ExitCode> {
 pub(crate) async fn upgrade(Upgrade { install: args, reset_values, restart, .. }: Upgrade) -> Result<ExitCode> {
     let hosts = "Causeway is upgraded on Kubernetes this way; on plain hosts, install the new package";
     let (cluster, chart) = (args.kubernetes.cluster().await.context(hosts)?, Chart::open(&args.chart)?);
-    let (name, _) = args.release_name(&cluster).await?;
+    let (name, is_installed) = args.release_name(&cluster).await?;
     let Some(release) = Release::read(&cluster, &name).await? else {
         let Cluster { context, namespace, .. } = &cluster;
-        bail!("context {context} has no Helm release {name} in namespace {namespace}: `causeway install` makes one");
+        let advice = match is_installed {
+            true => " that has made the objects there. If Argo CD or kubectl has applied them, upgrade them that way",
+            false => ": `causeway install` makes one",
+        };
+        bail!("context {context} has no Helm release {name} in namespace {namespace}{advice}");
     };
     release.check().await?;
     chart.check_step_from(release.version(), &args.chart)?;

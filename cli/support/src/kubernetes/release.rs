@@ -1,6 +1,8 @@
 //! Changes the values of Causeway's Helm release. Helm keeps the chart in the release's Secret, so the version that is
 //! installed stays, and nobody needs a copy of it.
 
+mod manifest;
+
 use std::cmp::Reverse;
 use std::io::Read;
 use std::path::Path;
@@ -10,6 +12,7 @@ use base64::prelude::{BASE64_STANDARD, Engine};
 use serde::Deserialize;
 use serde_json::Value;
 
+use self::manifest::Manifest;
 use super::{Cluster, helm, secret_text};
 
 /// The size limit of a release after it is unpacked. Ours has less than a megabyte.
@@ -24,9 +27,8 @@ pub struct Release {
     chart: Chart,
     #[serde(default)]
     info: Value,
-    /// The objects, without hooks, in YAML.
     #[serde(default)]
-    manifest: String,
+    manifest: Manifest,
     /// The values that the user has given.
     #[serde(default, rename = "config")]
     pub values: Value,
@@ -52,8 +54,22 @@ struct File {
 
 impl Release {
     /// Reads the latest revision of the release of this name.
+    ///
+    /// `None` also if the chart has been applied without Helm since, as by Argo CD. Helm keeps its records then, and an upgrade
+    /// with their chart and values would undo every later change.
     pub async fn read(cluster: &Cluster, name: &str) -> Result<Option<Self>> {
-        Self::newest_first(cluster, name, "").await?.next().transpose()
+        let mut revisions = Self::newest_first(cluster, name, "").await?;
+        let Some(latest) = revisions.next().transpose()? else { return Ok(None) };
+        let Some(agents) = cluster.agent_daemon_set().await? else { return Ok(Some(latest)) };
+        let mut is_in_force = latest.manifest.has_made(&agents);
+        // A revision that has not succeeded may have left the agents of the one before.
+        let mut may_be_earlier = !latest.is_deployed();
+        while !is_in_force && may_be_earlier {
+            let Some(earlier) = revisions.next().transpose()? else { break };
+            is_in_force = earlier.manifest.has_made(&agents);
+            may_be_earlier = !earlier.is_deployed();
+        }
+        Ok(is_in_force.then_some(latest))
     }
 
     /// The latest revision that has succeeded with this version of the chart.
@@ -117,8 +133,8 @@ impl Release {
     /// The Secrets in which a rollback to this revision would put another authority in the place of the present one.
     pub async fn outdated_secrets(&self, cluster: &Cluster) -> Result<Vec<String>> {
         let mut names = Vec::new();
-        for document in self.manifest.split("\n---\n").filter(|document| document.contains("\nkind: Secret\n")) {
-            let kept: Value = runtime::yaml::from_str(document).context("understand a Secret of Helm's release")?;
+        for kept in self.manifest.objects("Secret") {
+            let kept = kept?;
             let name = kept["metadata"]["name"].as_str().unwrap_or_default();
             let present = cluster.secret(name).await?.unwrap_or_default();
             let [kept, present] = [&kept, &present].map(|secret| secret_text(secret, "ca.crt"));
@@ -127,6 +143,15 @@ impl Release {
             }
         }
         Ok(names)
+    }
+
+    /// The options that somebody has changed, added or removed in the cluster's `config` since this revision.
+    pub fn edited_options(&self, config: &Value) -> Vec<String> {
+        self.manifest.edited_options(config)
+    }
+
+    fn is_deployed(&self) -> bool {
+        self.info["status"] == "deployed"
     }
 
     /// Whether Helm has given up on this revision. It may have applied some of its objects.

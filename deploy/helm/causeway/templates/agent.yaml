@@ -11,7 +11,10 @@
 apiVersion: apps/v1
 kind: DaemonSet
 metadata: {{- include "causeway.metadata" (list . "causeway") | nindent 2 }}
-  annotations: {causeway/defaults-of: {{ quote .Values.defaultsOf }}}
+  annotations:
+    causeway/defaults-of: {{ quote .Values.defaultsOf }}
+    {{- /* Tells `causeway` that Argo CD or kubectl has taken over from a release that Helm still remembers. */}}
+    causeway/rendered: {{ include "causeway.isOffline" . | empty | ternary "online" "offline" }}
 spec:
   selector: {matchLabels: {k8s-app: causeway}}
   updateStrategy: {{ toJson .Values.updateStrategy }}

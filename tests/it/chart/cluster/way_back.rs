@@ -1,7 +1,7 @@
 //! The last steps that `causeway prepare-downgrade` prints.
 
 use anyhow::{Context, Result, ensure};
-use serde_json::json;
+use serde_json::{Value, json};
 use testbed::kubernetes::{Administrator, CHART};
 
 use super::certificates::{authority_of, chart_of, remove_all};
@@ -120,5 +120,37 @@ pub(super) fn without_helm_the_values_keep_the_authorities(cluster: &Cluster) ->
     for map in &maps {
         api.delete(&format!("{CORE}/configmaps/{}", map["metadata"]["name"].as_str().context("no name")?))?;
     }
+    cluster.install("store.members=1")
+}
+
+/// Regression: commands ran `helm upgrade` with the values of Helm's last day, which turned off what Argo CD had turned on since.
+pub(super) fn what_was_applied_after_helm_stays(cluster: &Cluster) -> Result<()> {
+    const GIVEN: &str = "cluster.name=east,cluster.id=1,store.tls.method=cronJob,defaultsOf=0.4.0";
+    let api = cluster.api;
+    let admin = Administrator::new([("east", api)])?;
+    let revision = || anyhow::Ok(api.helm(&["history", "causeway"])?.lines().count());
+    // Helm's record has another chart; or the same with the same options.
+    for (chart, in_git) in [(chart_of("1741278b")?, ",policyEnforcementMode=always"), (CHART.to_owned(), "")] {
+        remove_all(cluster)?;
+        api.helm(&["install", "causeway", &chart, "--skip-crds", "--set", GIVEN])?;
+        let installed = revision()?;
+        let objects = Objects::of(&format!("{GIVEN}{in_git}"));
+        cluster.apply(
+            &[objects.get("ConfigMap", "causeway-config"), objects.get("DaemonSet", "causeway")].map(Value::clone),
+        )?;
+        let said = admin.causeway("prepare-downgrade 0.3.0 --context east --force")?;
+        ensure!(said.contains("nothing is changed") && said.contains("--set defaultsOf=0.3.0"), "{said}");
+        admin.is_refused("upgrade --context east", &["upgrade them that way"])?;
+        admin.is_refused("clustermesh enable --context east --service-type NodePort", &["applied without Helm"])?;
+        ensure!(revision()? == installed, "Helm has run");
+    }
+
+    api.helm(&["upgrade", "causeway", CHART, "--reuse-values", "--force-conflicts"])?;
+    ensure!(admin.causeway("upgrade --context east --dry-run-helm-values")?.contains("east"), "Helm has it back");
+    let metadata = json!({"name": "causeway-config", "namespace": "kube-system"});
+    let data = json!({"enable-policy": "always", "enable-host-firewall": "true"});
+    cluster.apply(&[json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": metadata, "data": data})])?;
+    admin.is_refused("prepare-downgrade 0.3.0 --context east --force", &["enable-host-firewall, enable-policy"])?;
+    remove_all(cluster)?;
     cluster.install("store.members=1")
 }

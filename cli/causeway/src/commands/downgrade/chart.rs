@@ -5,7 +5,7 @@ mod last_step;
 mod unread;
 mod values;
 
-use anyhow::Result;
+use anyhow::{Result, ensure};
 use cli_support::kubernetes::{Cluster, Release};
 use cli_support::output::{print, visible};
 use model::Defaults;
@@ -49,6 +49,7 @@ impl Plan {
         let mut values = match &installed.release {
             Some(release) => {
                 release.check().await?;
+                check_edits(cluster, release).await?;
                 losses.extend(last_step::warning(cluster, release, target).await?);
                 all_values(&release.values, target, &mut losses)?
             }
@@ -78,8 +79,8 @@ impl Plan {
 
     fn steps_without_helm(&self, cluster: &Cluster) -> String {
         let Cluster { context, namespace, .. } = cluster;
-        let mut text =
-            "Helm has no release here, so nothing is changed. Apply this chart with ALL of these values:\n".to_owned();
+        let mut text = "Helm has no release of what runs here, so nothing is changed. Apply this chart with ALL of these values:\n"
+            .to_owned();
         for (path, value) in values::by_path(&self.values) {
             text += &format!("  --set {path}={}\n", visible(&as_argument(value)));
         }
@@ -95,6 +96,22 @@ impl Plan {
         }
         text
     }
+}
+
+/// Helm 3 would take a changed option back without a word, and leave an added one for agents that may refuse it.
+async fn check_edits(cluster: &Cluster, release: &Release) -> Result<()> {
+    let edited = release.edited_options(&cluster.config().await?);
+    let advice = match release.has_failed() {
+        true => "That revision has failed: finish its upgrade, or roll it back",
+        false => "Set them by values, such as `extraConfig`, or take the edits back",
+    };
+    ensure!(
+        edited.is_empty(),
+        "nothing is changed: these options of the ConfigMap causeway-config are not as in revision {} of Helm's release: {}. {advice}",
+        release.revision,
+        visible(&edited.join(", "))
+    );
+    Ok(())
 }
 
 /// As Helm's `--set` takes it in a shell.
