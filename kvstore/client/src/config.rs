@@ -80,6 +80,9 @@ pub(crate) struct Files {
 const HOST_SYNC_INTERVAL: Duration = Duration::from_secs(4);
 const HOST_MEMBERS_FILE: &str = "/var/lib/causeway/store-members";
 
+/// Stands before a field in a file that release 0.2.0 reads too. That would refuse the field, and takes the line for a comment.
+const HIDDEN_FROM_0_2: &str = "#+causeway ";
+
 /// A client file of more bytes is none: ten endpoints take one thousandth of it.
 const MAX_FILE: u64 = 64 << 10;
 
@@ -156,7 +159,8 @@ pub fn parse_config(path: &Path, text: &str) -> Result<EtcdConfig, ConfigError> 
     if text.trim().is_empty() {
         return Err(ConfigError::Empty { path: path.to_owned() });
     }
-    let config: EtcdConfig = runtime::yaml::from_str(text).map_err(|error| {
+    let text = text.replace(&format!("\n{HIDDEN_FROM_0_2}"), "\n");
+    let config: EtcdConfig = runtime::yaml::from_str(&text).map_err(|error| {
         let place = format!(":{}:{}", error.line, error.column);
         ConfigError::Parse { path: path.to_owned(), place, what: error.why }
     })?;

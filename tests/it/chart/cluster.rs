@@ -56,6 +56,7 @@ fn a_release_goes_through_its_life() {
         .stage("without Helm", in_cluster(way_back::without_helm_the_values_keep_the_authorities))
         .stage("after Helm", in_cluster(way_back::what_was_applied_after_helm_stays))
         .stage("releases", in_cluster(released::an_upgrade_keeps_options_and_authorities))
+        .stage("pods of 0.2.0", in_cluster(released::pods_of_0_2_can_read_their_files_after_an_upgrade))
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))

@@ -39,7 +39,15 @@ endpoints: ["https://causeway-store:{{ .Values.store.port }}"]
 {{- with .Values.store.address }}
 cilium-host-aliases: [{hostname: causeway-store, ips: [{{ quote . }}]}]
 {{- else }}
+{{- $running := lookup "v1" "ConfigMap" $.Release.Namespace "causeway-store-client" | dig "data" "client.yaml" "" }}
+{{- /* Pods of 0.2.0 get this file long before they are replaced, and must be able to start again with it. */}}
+{{- with regexFind "cilium-host-aliases: .*" $running }}
+# The first line is for release 0.2.0. Later ones read the second, which wins.
+{{ . }}
+#+causeway address-file: /etc/causeway/announced/store.address
+{{- else }}
 address-file: /etc/causeway/announced/store.address
+{{- end }}
 {{- end }}
 {{- end }}
 {{- if or .Values.etcd.ssl (not .Values.etcd.enabled) }}

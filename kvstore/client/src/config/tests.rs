@@ -20,6 +20,14 @@ fn the_file_of_a_stock_mesh_is_understood() {
 }
 
 #[test]
+fn a_field_that_is_hidden_from_0_2_counts() {
+    let file = |line: &str| parse(&format!("endpoints: [\"http://store:1\"]\n{line}\n")).unwrap().address_file;
+    assert_eq!(file("#+causeway address-file: /a"), Some("/a".into()));
+    assert_eq!(file("# address-file: /a"), None);
+    assert_eq!(file("# #+causeway address-file: /a"), None);
+}
+
+#[test]
 fn a_host_has_the_addresses_of_its_alias() {
     let text = "endpoints: [\"https://west.mesh.cilium.io:32379\", \"https://10.0.0.1:1\"]\nca-file: /ca\n\
                 cilium-host-aliases:\n- hostname: west.mesh.cilium.io\n  ips: [192.0.2.1, \"fd00::1\"]\n";

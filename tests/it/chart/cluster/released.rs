@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::kubernetes::{Administrator, CHART};
 
+use super::certificates::chart_of;
 use super::{APPS, CORE, Cluster};
 use crate::chart::MESH;
 
@@ -35,6 +36,32 @@ pub(super) fn an_upgrade_keeps_options_and_authorities(cluster: &Cluster) -> Res
             let agents = api.get(&format!("{APPS}/daemonsets/causeway"))?;
             let image = agents["spec"]["template"]["spec"]["containers"][0]["image"].as_str().unwrap_or_default();
             ensure!(image.ends_with(env!("CARGO_PKG_VERSION")), "{way}: agents would run {image}");
+        }
+    }
+    Ok(())
+}
+
+/// Regression: pods of 0.2.0 got a client file that they refuse, so they could not restart until they were replaced.
+pub(super) fn pods_of_0_2_can_read_their_files_after_an_upgrade(cluster: &Cluster) -> Result<()> {
+    let api = cluster.api;
+    let mirror = "clustermesh.apiserver.kvstoremesh.enabled=true,clustermesh.config.enabled=true";
+    let west = "clustermesh.config.clusters[0].name=west,clustermesh.config.clusters[0].address=192.0.2.9";
+    api.helm(&["uninstall", "causeway", "--no-hooks"])?;
+    api.helm(&["install", "causeway", &chart_of("4dcf82e")?, "--set", &format!("{MESH},{mirror},{west}")])?;
+    let files = || {
+        let text = |name: &str, key: &str| {
+            let map = api.get(&format!("{CORE}/configmaps/{name}"))?;
+            map["data"][key].as_str().map(str::to_owned).with_context(|| format!("{name} has no {key}"))
+        };
+        anyhow::Ok([text("causeway-store-client", "client.yaml")?, text("causeway-mirrored-clusters", "west")?])
+    };
+    let before = files()?;
+    for upgrade in 1..=2 {
+        api.helm(&["upgrade", "causeway", CHART, "--reset-then-reuse-values"])?;
+        for (then, now) in before.iter().zip(files()?) {
+            let [fields, former]: [Value; 2] = [serde_saphyr::from_str(&now)?, serde_saphyr::from_str(then)?];
+            ensure!(fields == former, "after upgrade {upgrade}, 0.2.0 reads\n{now}");
+            ensure!(now.contains("\n#+causeway address-file: "), "newer pods would not follow the store:\n{now}");
         }
     }
     Ok(())

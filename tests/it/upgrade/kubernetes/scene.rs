@@ -173,6 +173,31 @@ pub(super) fn replace_agent(cluster: &Cluster, node: usize) -> Result<()> {
     })
 }
 
+/// Ends the process of an agent that is behind, once its pod has the files of today's chart. The kubelet starts it again.
+pub(super) fn restart_agent(cluster: &Cluster, node: usize) -> Result<()> {
+    let node = &cluster.nodes[node];
+    let pod = format!("pods -l k8s-app=causeway --field-selector spec.nodeName={}", node.plan.name);
+    // Any change of a pod makes the kubelet renew its volumes.
+    cluster.kubectl(&format!("-n kube-system annotate {pod} renew=now"))?;
+    let config = cluster.api.get("/api/v1/namespaces/kube-system/configmaps/causeway-store-client")?;
+    let client_file = config["data"]["client.yaml"].as_str().context("the chart has no client file")?;
+    let agent = node.shell("pgrep -f '^causeway agent'")?;
+    let agent = agent.trim();
+    wait_until("the pod has today's files", SETTLE * 2, || {
+        let files =
+            node.shell(&format!("cd /proc/{agent}/root/etc/causeway; cat config/defaults-of store/client.yaml"))?;
+        ensure!(files.contains(client_file.trim()), "{files}");
+        Ok(())
+    })?;
+    node.shell(&format!("kill {agent}"))?;
+    wait_until("the agent runs again", SETTLE, || {
+        let list: Value = serde_json::from_str(&cluster.kubectl(&format!("-n kube-system get {pod} -o json"))?)?;
+        let status = &list["items"][0]["status"]["containerStatuses"][0];
+        ensure!(status["restartCount"] != 0 && status["ready"] == true, "{status}");
+        Ok(())
+    })
+}
+
 // === impl Settings ===
 
 impl Settings {

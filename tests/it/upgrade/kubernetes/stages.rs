@@ -5,7 +5,7 @@ use testbed::kubernetes::{CHART, Cluster, SETTLE};
 use testbed::wait_until;
 
 use super::argo::Rendering;
-use super::scene::{Scene, Settings, replace_agent, roll_out, save};
+use super::scene::{Scene, Settings, replace_agent, restart_agent, roll_out, save};
 use crate::upgrade::probes::What;
 use crate::upgrade::release::V0_2;
 
@@ -31,6 +31,7 @@ pub(super) fn the_first_node_goes_ahead(scene: &Scene) -> Result<()> {
         ensure!(status.contains("0.3.0 or older on east-2"), "{status}");
         Ok(())
     })?;
+    restart_agent(east, 1)?;
     scene.try_new_pods("mixed")?;
     scene.probes.expect_no_fault("the time with two releases")
 }
