@@ -11,6 +11,7 @@ use crate::{HttpRequest, SecretName};
 
 /// The most memory that a compiled expression may take.
 const MAX_COMPILED: usize = 64 << 20;
+const MAX_COMPILED_IN_0_2: usize = 1 << 20;
 
 /// All parts must match; a missing part matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -95,6 +96,11 @@ impl HttpPattern {
     /// Whether Envoy is certain to accept it, if it is not too large.
     pub fn is_portable(&self) -> bool {
         portable::is_portable(&self.0)
+    }
+
+    /// Whether release 0.2.0 takes it. That compiles each pattern, and refuses the whole policy for one that is too large.
+    pub fn is_taken_by_0_2(&self) -> bool {
+        compile(&translate(&self.0), MAX_COMPILED_IN_0_2).is_ok()
     }
 
     fn matches(&self, text: &str) -> bool {

@@ -8,6 +8,7 @@ mod losses;
 mod marked_lines;
 mod options_file;
 mod package;
+mod policies;
 mod running_agent;
 mod store;
 mod store_files;

@@ -147,6 +147,18 @@ impl Plan {
         )))
     }
 
+    /// Those that 0.2.0 will find in its directory of manifests: the files' objects, and the applied ones.
+    pub(super) fn all_objects(&self) -> Vec<Value> {
+        let directory = self.places.link.parent().unwrap_or(Path::new("."));
+        let documents = k8s::read_path(directory).into_iter().flat_map(|(_, reading)| reading);
+        let mut objects: BTreeMap<String, Value> = documents
+            .flat_map(|reading| reading.documents)
+            .map(|document| (k8s::applied_name(&document.value), document.value))
+            .collect();
+        objects.extend(self.objects.clone());
+        objects.into_values().collect()
+    }
+
     /// Whether the cluster uses applied objects, or an earlier run must be renewed.
     pub(super) fn is_needed(&self) -> bool {
         !self.objects.is_empty() || self.copy.exists() || self.places.are_in_use()

@@ -11,8 +11,8 @@ use cli_support::output::{print, visible};
 use model::Defaults;
 use serde_json::{Value, json};
 
-use super::agents;
 use super::losses::Loss;
+use super::{agents, policies};
 use crate::commands::defaults::Installed;
 use crate::commands::defaults::changes::{self, Options};
 
@@ -56,6 +56,7 @@ impl Plan {
             None => values_to_add(requests.as_ref(), target, &mut losses),
         };
         if target == Defaults::V0_2 {
+            losses.extend(policies::loss(&policies::of_cluster(cluster).await?));
             keep_pod_ranges(&installed.options, &mut values);
         } else {
             keep_envoys_port(&installed.options, &mut values);

@@ -16,7 +16,7 @@ use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
 use super::running_agent::RunningAgent;
 use super::store_files::StoreOptions;
-use super::{agents, applied, store, store_files};
+use super::{agents, applied, policies, store, store_files};
 use crate::commands::defaults::changes::Options;
 use crate::commands::host::Host;
 
@@ -77,6 +77,7 @@ impl Plan {
             plan.applied = applied::Plan::of_host(&layout).await?;
             plan.losses.extend(plan.applied.as_ref().and_then(applied::Plan::doubt));
             plan.losses.extend(plan.applied.as_ref().map(applied::Plan::loss));
+            plan.losses.extend(plan.applied.as_ref().and_then(|applied| policies::loss(&applied.all_objects())));
             plan.read_store(&layout).await?;
         }
         Ok(plan)

@@ -4,12 +4,13 @@
 
 use anyhow::Result;
 use bootstrap::Layout;
+use cli_support::output::visible;
 use model::Defaults;
 
-use super::applied;
 use super::marked_lines::MarkedFile;
 use super::options_file::{self, OptionsFile};
 use super::store_files::StoreOptions;
+use super::{applied, policies};
 
 /// The package that comes next.
 #[derive(Clone, Copy, clap::ValueEnum)]
@@ -47,8 +48,8 @@ async fn make_way_for_0_2(layout: &Layout) -> Result<()> {
     warn_of_options(layout, Defaults::V0_2);
     warn_of_store(layout);
     let Some(plan) = applied::Plan::of_host(layout).await? else { return Ok(()) };
-    if let Some(doubt) = plan.doubt() {
-        eprintln!("causeway: under 0.2.0: {}", doubt.text);
+    for loss in plan.doubt().into_iter().chain(policies::loss(&plan.all_objects())) {
+        eprintln!("causeway: under 0.2.0: {}", visible(&loss.text));
     }
     if plan.is_needed() {
         plan.carry_out()?;
