@@ -46,6 +46,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         );
     }
     names.retain(|name| args.force || store.objects.contains_key(name));
+    if let Some(loss) = store.nodes_behind().await?.without_applied_objects() {
+        eprintln!("warning: {loss}. On a host that has gone back to 0.2.0, a deleted object stays in force");
+    }
     let changes: Vec<_> = names.iter().map(|name| (name.as_str(), None)).collect();
     let mut said = String::new();
     let written = store.write(&changes, |index| said += &format!("{} deleted\n", title(changes[index].0))).await;
