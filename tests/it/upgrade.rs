@@ -3,5 +3,6 @@
 pub(crate) mod hosts;
 mod kernel_features;
 mod kubernetes;
+mod policies;
 mod probes;
 pub(crate) mod release;

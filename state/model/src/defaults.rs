@@ -27,6 +27,8 @@ pub enum NewDefault {
     XdpSelectsBackends,
     /// Policies are limited by the work that they cause, and by their ranges.
     LimitsForLargePolicies,
+    /// An error in a policy's Secrets, TLS or listeners refuses the whole policy, not only those ports.
+    StrictProxyFields,
     /// The API's maps `ct4` and `nat4` have only the flows of TCP.
     FlowMapsByProtocol,
     /// A node that publishes no abilities is not taken for one of 0.3.0.
@@ -90,13 +92,14 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 8] = [
+    pub const ALL: [Self; 9] = [
         Self::AllDevices,
         Self::SymmetricWaysToNodes,
         Self::SourceRangesInside,
         Self::BalancersBesideKubeProxy,
         Self::XdpSelectsBackends,
         Self::LimitsForLargePolicies,
+        Self::StrictProxyFields,
         Self::FlowMapsByProtocol,
         Self::PublishedAbilitiesOnly,
     ];
@@ -109,6 +112,7 @@ impl NewDefault {
             | Self::BalancersBesideKubeProxy
             | Self::XdpSelectsBackends
             | Self::LimitsForLargePolicies
+            | Self::StrictProxyFields
             | Self::FlowMapsByProtocol => Release::V0_3,
             Self::PublishedAbilitiesOnly => Release::V0_4,
         }

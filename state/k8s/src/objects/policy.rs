@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use model::{Action, DefaultDeny, Direction, Label, Missing, PolicyKind, Rule, RuleResource, Selector};
+use model::{Action, DefaultDeny, Direction, Label, Missing, NewDefault, PolicyKind, Rule, RuleResource, Selector};
 use serde_json::Value;
 
 use super::{ObjectKey, ParseOptions};
@@ -140,6 +140,20 @@ impl Context<'_> {
     /// Notes that a field cannot be enforced.
     fn miss(&mut self, at: &PathValue<'_>, what: &'static str, instead: &'static str) {
         self.missing.push(Missing { direction: self.direction, path: at.path.clone(), what, instead });
+    }
+
+    /// For a field that release 0.2.0 did not look into. With its defaults an error there only closes the ports, because a
+    /// refusal would open pods that the policy has kept closed.
+    fn tolerate<T>(&mut self, parsed: Result<T, Refused>) -> Result<Option<T>, Refused> {
+        match parsed {
+            Err(Refused { path, rule }) if !self.options.defaults.have(NewDefault::StrictProxyFields) => {
+                let (direction, instead) = (self.direction, requests::NOTHING);
+                self.missing.push(Missing { direction, path: path.clone(), what: "this is invalid", instead });
+                self.remarks.push(Remark { path, rule, degrades: true });
+                Ok(None)
+            }
+            parsed => parsed.map(Some),
+        }
     }
 
     /// Whether the rule is for endpoints that have no labels yet. Their peers may be such endpoints, too.

@@ -78,7 +78,10 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !options.encrypts(),
         NewDefault::BalancersBesideKubeProxy => !options.is_on("kube-proxy-replacement"),
         NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
-        NewDefault::SourceRangesInside | NewDefault::LimitsForLargePolicies | NewDefault::FlowMapsByProtocol => true,
+        NewDefault::SourceRangesInside
+        | NewDefault::LimitsForLargePolicies
+        | NewDefault::StrictProxyFields
+        | NewDefault::FlowMapsByProtocol => true,
     }
 }
 
@@ -101,6 +104,10 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
             "XDP selects backends, so the host's firewall does not see the first packet of such a flow"
         }
         NewDefault::LimitsForLargePolicies => "Policies beyond the limits for large objects cut their pods off",
+        NewDefault::StrictProxyFields => {
+            "A policy with an error in its Secrets, TLS or listeners is refused whole, which may open its pods. `causeway policy \
+             validate` finds those"
+        }
         NewDefault::FlowMapsByProtocol => {
             "The API's maps ct4, ct6, nat4 and nat6 list only TCP. Other flows are in ct_any4 and so on"
         }

@@ -152,7 +152,8 @@ fn of_default(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss
 
 /// 0.3.0 has its own defaults, also for an installation that has kept those of 0.2.0.
 fn with(default: NewDefault) -> Loss {
-    let opens = matches!(default, NewDefault::AllDevices | NewDefault::XdpSelectsBackends);
+    let opens =
+        matches!(default, NewDefault::AllDevices | NewDefault::XdpSelectsBackends | NewDefault::StrictProxyFields);
     Loss { kind: if opens { Kind::Security } else { Kind::Other }, text: changes::text(default).to_owned() }
 }
 
@@ -180,6 +181,9 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::LimitsForLargePolicies => {
             Loss::of_security("Only the kernel's maps limit policies, so one namespace can stall the agents for all")
         }
+        NewDefault::StrictProxyFields => Loss::other(
+            "A policy that is refused for an error in its Secrets, TLS or listeners comes into force, and those ports allow nothing",
+        ),
         NewDefault::FlowMapsByProtocol => Loss::other("The API's maps ct4, ct6, nat4 and nat6 list all protocols"),
         NewDefault::PublishedAbilitiesOnly => Loss::other(
             "The tunnel leads to the address of every node, also of those that run Cilium or 0.2.0 and serve no node ports there",

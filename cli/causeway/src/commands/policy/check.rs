@@ -17,6 +17,9 @@ pub(super) struct Validate {
     /// Most policy entries that one identity may have in the kernel, as the agents have it
     #[arg(long, default_value_t = policy_check::MAX_ROWS, value_parser = clap::value_parser!(u32).range(256..=65_536))]
     bpf_policy_map_max: u32,
+    /// Release whose defaults the agents have [default: the newest]
+    #[arg(long, value_name = "RELEASE")]
+    defaults_of: Option<model::Defaults>,
     #[command(flatten)]
     policy: k8s::PolicyOptions,
 }
@@ -44,8 +47,9 @@ pub(super) fn read(paths: &[PathBuf]) -> Vec<File> {
 
 impl Validate {
     pub(super) fn run(&self, output: Output) -> Result<ExitCode> {
-        let defaults = k8s::ParseOptions::new(model::ClusterName::DEFAULT);
-        let options = k8s::ParseOptions { policy: self.policy, ..defaults };
+        let usual = k8s::ParseOptions::new(model::ClusterName::DEFAULT);
+        let options =
+            k8s::ParseOptions { policy: self.policy, defaults: self.defaults_of.unwrap_or_default(), ..usual };
         let objects = policy_check::validate_for(&read(&self.paths), &options, self.bpf_policy_map_max);
         match output.output {
             Form::Table => print(&(objects.iter().map(object_lines).collect::<String>() + &totals(&objects)))?,

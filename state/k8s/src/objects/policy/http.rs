@@ -40,13 +40,15 @@ fn header_match(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<HeaderM
         Some("REPLACE") => Mismatch::Replace,
         Some(other) => return at.refuse(format!("mismatch {other:?} is none of LOG, ADD, DELETE, REPLACE")),
     };
-    let secret = given.as_ref().map(|at| secret_name(at, context)).transpose()?;
+    let secret = given.as_ref().map_or(Ok(None), |at| context.tolerate(secret_name(at, context)))?;
     // Its author could have the value sent to a pod of theirs.
     let is_foreign = |secret: &SecretName| !context.namespace.is_empty() && *secret.namespace != *context.namespace;
     if let Some(given) = given.filter(|_| secret.as_ref().is_some_and(is_foreign)) {
         context.miss(&given, "only a clusterwide policy may take a header from a Secret of another namespace", NOTHING);
     }
-    Ok(HeaderMatch { name: name.text()?.to_owned(), value, secret, mismatch })
+    let name =
+        if mismatch == Mismatch::Fail { name.text()? } else { context.tolerate(name.text())?.unwrap_or_default() };
+    Ok(HeaderMatch { name: name.to_owned(), value, secret, mismatch })
 }
 
 /// The default namespace is that of the policy.

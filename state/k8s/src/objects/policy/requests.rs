@@ -35,13 +35,13 @@ pub(super) fn take(fields: &mut Fields<'_>, ports: &[Port<'_>], context: &mut Co
     if let Some(names) = names.as_ref().filter(|_| requests.is_some() && terminating.is_none()) {
         return names.refuse("serverNames can stand beside rules only with terminatingTLS");
     }
-    let secret = |at: &Option<PathValue<'_>>| at.as_ref().map(|at| tls_secret(at, context)).transpose();
+    let mut secret = |at: &Option<PathValue<'_>>| at.as_ref().map_or(Ok(None), |at| tls(at, context));
     let mut proxied = ProxyRules {
         http: Vec::new(),
         server_names,
         terminating: secret(&terminating)?,
         originating: secret(&originating)?,
-        listener: listener.as_ref().map(|at| listener_ref(at, context)).transpose()?,
+        listener: listener.as_ref().map_or(Ok(None), |at| context.tolerate(listener_ref(at, context)))?,
     };
     if let Some(listener) = &listener {
         if context.direction == Direction::Ingress || requests.is_some() {
@@ -109,15 +109,20 @@ fn listener_ref(at: &PathValue<'_>, context: &Context<'_>) -> Result<ListenerRef
     Ok(ListenerRef { priority, config, name: name.text()?.to_owned() })
 }
 
-fn tls_secret(at: &PathValue<'_>, context: &Context<'_>) -> Result<TlsSecret, Refused> {
+/// `None` if an error is tolerated.
+fn tls(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<Option<TlsSecret>, Refused> {
     let mut fields = at.fields()?;
     let Some(secret) = fields.take("secret") else { return at.refuse("secret is required") };
+    context.tolerate(tls_secret(&secret, fields, context))
+}
+
+fn tls_secret(secret: &PathValue<'_>, mut fields: Fields<'_>, context: &Context<'_>) -> Result<TlsSecret, Refused> {
     let mut key = |name| fields.take(name).map(|at| at.text().map(str::to_owned)).transpose();
     let (certificate, private_key, trusted_ca) = (key("certificate")?, key("privateKey")?, key("trustedCA")?);
     let [certificate, private_key, trusted_ca] =
         [certificate, private_key, trusted_ca].map(|key| key.filter(|key| !key.is_empty()));
     fields.finish()?;
-    Ok(TlsSecret { secret: http::secret_name(&secret, context)?, certificate, private_key, trusted_ca })
+    Ok(TlsSecret { secret: http::secret_name(secret, context)?, certificate, private_key, trusted_ca })
 }
 
 fn rules(at: &PathValue<'_>, ports: &[Port<'_>], context: &mut Context<'_>) -> Result<Option<Requests>, Refused> {

@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use model::{Peer, PortProto, Protocol};
+use model::{Defaults, Peer, PortProto, Protocol};
 
 use super::*;
 use crate::kinds::{CLUSTERWIDE, NETWORK_POLICY};
@@ -10,12 +10,17 @@ fn parse(spec: &str) -> Result<Vec<Arc<Rule>>, String> {
 }
 
 fn with_remarks(spec: &str) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
+    with_defaults(spec, Defaults::NEWEST)
+}
+
+fn with_defaults(spec: &str, defaults: Defaults) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
     let text = format!(
         "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: p, namespace: shop}}\nspec:\n{spec}"
     );
     let reading = crate::read(&"p.yaml".into(), &crate::Text { text, is_whole: true });
     let key = ObjectKey { kind: "CiliumNetworkPolicy", namespace: "shop".into(), name: "p".into() };
-    super::parse(&reading.documents[0], &key, &ParseOptions::test()).map_err(|refused| refused.to_string())
+    super::parse(&reading.documents[0], &key, &ParseOptions { defaults, ..ParseOptions::test() })
+        .map_err(|refused| refused.to_string())
 }
 
 #[track_caller]
@@ -231,4 +236,21 @@ fn only_a_node_selector_makes_a_rule_one_for_nodes() {
     };
     assert!(is_for_nodes("nodeSelector"));
     assert!(!is_for_nodes("endpointSelector"));
+}
+
+/// Regression: an upgrade from 0.2.0 refused such policies, and opened their pods.
+#[test]
+fn with_the_defaults_of_0_2_an_error_in_what_it_did_not_read_closes_only_its_ports() {
+    for wrong in [
+        "rules: {http: [{headerMatches: [{name: X, secret: {name: s, key: k}}]}]}",
+        "originatingTLS: {secret: {name: s}, trustedCa: ca}",
+        "listener: {name: l, envoyConfig: {name: c, namespace: n}}",
+    ] {
+        let ports = format!("[{{ports: [{{port: '53'}}]}}, {{ports: [{{port: '80', protocol: TCP}}], {wrong}}}]");
+        let spec = format!("{SUBJECT}  egress: [{{toPorts: {ports}}}]");
+        assert!(parse(&spec).is_err(), "{wrong}");
+        let (rules, remarks) = with_defaults(&spec, Defaults::V0_2).unwrap();
+        assert_eq!(rules[0].egress[0].ports, [PortProto::new(53, Protocol::Any).into()], "{wrong}");
+        assert_eq!(rules[0].missing[0].path, remarks[0].path);
+    }
 }
