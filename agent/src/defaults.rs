@@ -3,11 +3,12 @@
 use std::net::IpAddr;
 
 use anyhow::{Context, Result};
-use netlink::Netlink;
+use model::NewDefault;
+use netlink::{Netlink, RouteSource};
 use tracing::field::display;
 use traffic::device_list;
 
-use crate::Args;
+use crate::{Args, remembered_defaults};
 
 /// Returns the options with defaults derived from this machine and from the other options.
 ///
@@ -45,7 +46,11 @@ pub(crate) fn complete(args: &Args, netlink: &mut Netlink) -> Result<Args> {
         return Ok(args);
     }
     let (option, family) = if args.has_ipv6_underlay() { ("--ipv6-node", "IPv6") } else { ("--ipv4-node", "IPv4") };
-    let found = netlink.underlay(args.devices.as_deref()).context("--devices: look up the node's address")?;
+    // The start refuses a damaged file later, after the checks of its directory.
+    let defaults = remembered_defaults::find(&args).unwrap_or_default();
+    let taken = if defaults.have(NewDefault::SourcesByRoute) { RouteSource::Always } else { RouteSource::IfPrimary };
+    let found =
+        netlink.underlay_with(args.devices.as_deref(), taken).context("--devices: look up the node's address")?;
     let found = found
         .with_context(|| format!("the node's address is unknown, because there is no default route: set {option}"))?;
     let name = &found.link.name;

@@ -22,12 +22,7 @@ struct Traces {
 /// Call it before anything else is written to `--lib-dir` or `--bpf-root`, which would look like an earlier release.
 pub(crate) fn resolve(args: &Args) -> Result<Defaults> {
     let file = args.lib_dir.join(Defaults::FILE);
-    let traces = Traces {
-        // The option also repairs the file.
-        remembered: read(&file).or_else(|error| args.defaults_of.map(|_| None).ok_or(error))?,
-        runs_0_2: datapath::has_single_flow_maps(&args.bpf_root),
-        has_run: registration::has_id(&args.lib_dir),
-    };
+    let traces = Traces::read(args)?;
     // A later release finds its own defaults again.
     let release = args.defaults_of.map_or_else(|| traces.release(), Defaults::release);
     if traces.remembered != Some(release) {
@@ -35,6 +30,11 @@ pub(crate) fn resolve(args: &Args) -> Result<Defaults> {
         written.with_context(|| format!("write {}", file.display()))?;
     }
     Ok(Defaults::nearest(release))
+}
+
+/// What [`resolve`] is going to return. It writes nothing.
+pub(crate) fn find(args: &Args) -> Result<Defaults> {
+    args.defaults_of.map_or_else(|| Ok(Defaults::nearest(Traces::read(args)?.release())), Ok)
 }
 
 fn read(file: &Path) -> Result<Option<Release>> {
@@ -47,6 +47,16 @@ fn read(file: &Path) -> Result<Option<Release>> {
 }
 
 impl Traces {
+    fn read(args: &Args) -> Result<Self> {
+        let remembered = read(&args.lib_dir.join(Defaults::FILE));
+        Ok(Self {
+            // The option also repairs the file.
+            remembered: remembered.or_else(|error| args.defaults_of.map(|_| None).ok_or(error))?,
+            runs_0_2: datapath::has_single_flow_maps(&args.bpf_root),
+            has_run: registration::has_id(&args.lib_dir),
+        })
+    }
+
     fn release(self) -> Release {
         match self {
             // Also after a way back, because the node has run with those defaults since.

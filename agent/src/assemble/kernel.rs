@@ -74,6 +74,7 @@ pub(super) fn attach_traffic(base: Base<'_>, devices: Option<String>, datapath: 
         devices,
         // No device may let out in the clear what should be encrypted.
         serves_all_devices: args.defaults().have(NewDefault::AllDevices) || datapath.config().encryption.is_some(),
+        defaults: args.defaults(),
         has_ipv6_underlay: args.has_ipv6_underlay(),
         has_host_firewall: args.enable_host_firewall,
         has_kubernetes: args.api_server.is_enabled(),

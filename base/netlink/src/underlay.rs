@@ -13,12 +13,28 @@ pub struct Underlay {
     pub ipv6: Option<Ipv6Addr>,
 }
 
+/// When the source that the default route names is taken.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RouteSource {
+    Always,
+    /// Only if it is a primary IPv4 address of the device.
+    IfPrimary,
+}
+
 impl Netlink {
     /// The device of this name, or of the default route, IPv4's first; `None` without one.
     ///
     /// # Errors
     /// [`crate::Error::Request`] when the kernel refuses, and when there is no device of this name.
     pub fn underlay(&mut self, device: Option<&str>) -> Result<Option<Underlay>> {
+        self.underlay_with(device, RouteSource::Always)
+    }
+
+    /// The same, with a choice of the addresses.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn underlay_with(&mut self, device: Option<&str>, taken: RouteSource) -> Result<Option<Underlay>> {
         // The kernel lists the route that it prefers first.
         let default = self.routes(None)?.into_iter().find(is_default);
         let link = match (device, &default) {
@@ -29,7 +45,7 @@ impl Netlink {
             },
             (None, None) => return Ok(None),
         };
-        self.with_addresses(link, default.as_ref()).map(Some)
+        self.with_addresses(link, default.as_ref(), taken).map(Some)
     }
 
     /// The device by which packets with an address of `holder` leave: `holder` itself, unless that carries nothing. Then it is
@@ -46,10 +62,11 @@ impl Netlink {
         Ok(cards.min_by_key(|link| (!defaults.contains(&link.index), link.mtu)).unwrap_or(holder))
     }
 
-    fn with_addresses(&mut self, link: Link, default: Option<&Route>) -> Result<Underlay> {
+    fn with_addresses(&mut self, link: Link, default: Option<&Route>, taken: RouteSource) -> Result<Underlay> {
         let addresses = self.lasting_addresses(link.index)?;
         // What the kernel itself would send from. In routed networks, that address is on `lo`.
         let source = default.filter(|route| route.link == link.index).and_then(|route| route.source);
+        let source = source.filter(|ip| taken == RouteSource::Always || (ip.is_ipv4() && addresses.contains(ip)));
         let ipv4 = source.into_iter().chain(addresses.iter().copied()).find_map(|address| match address {
             IpAddr::V4(ip) if !ip.is_loopback() && !ip.is_link_local() => Some(ip),
             _ => None,

@@ -5,8 +5,8 @@
 
 use ipnet::IpNet;
 use netlink::{
-    ChangedDevices, LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, TunnelSpec,
-    VethSpec, read_sysctl, write_sysctl, write_sysctl_if_exists,
+    ChangedDevices, LinkKind, Mac, NETNS_DIR, Namespace, Netlink, ParameterChanges, PeerSpec, Route, RouteSource,
+    TunnelSpec, VethSpec, read_sysctl, write_sysctl, write_sysctl_if_exists,
 };
 use nix::mount::{MntFlags, MsFlags, mount, umount2};
 use nix::sched::{CloneFlags, unshare};
@@ -287,6 +287,12 @@ fn the_underlay_is_the_device_of_the_default_route() {
             assert_eq!((found.ipv4, found.ipv6), ("192.0.2.1".parse().ok(), "fd00::1".parse().ok()));
             let named = netlink.underlay(Some("eth1")).unwrap().unwrap();
             assert_eq!((named.ipv4, named.ipv6), ("198.51.100.1".parse().ok(), None));
+            let from_second =
+                Route { source: Some(ip("192.0.2.2")), ..Route::via(net("0.0.0.0/0"), eth0, ip("192.0.2.9")) };
+            netlink.ensure_route(&from_second).unwrap();
+            for (taken, address) in [(RouteSource::Always, "192.0.2.2"), (RouteSource::IfPrimary, "192.0.2.1")] {
+                assert_eq!(netlink.underlay_with(None, taken).unwrap().unwrap().ipv4, address.parse().ok());
+            }
         })
         .unwrap();
 }

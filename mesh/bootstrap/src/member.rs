@@ -6,7 +6,8 @@ use std::net::Ipv4Addr;
 use anyhow::{Context, Result};
 use certificates::{Authorities, authority::fingerprint};
 use clustermesh::Own;
-use model::{ClusterIdLayout, Defaults};
+use model::{ClusterIdLayout, Defaults, NewDefault};
+use netlink::{Netlink, RouteSource};
 
 use crate::config_files::{self, Overrides};
 use crate::protocol::Answer;
@@ -75,7 +76,9 @@ pub fn options_of(layout: &Layout, process: &str) -> Result<BTreeMap<String, Str
 /// When it has none.
 pub fn node_address(layout: &Layout) -> Result<Ipv4Addr> {
     let chosen = options_of(layout, "agent")?.get("ipv4-node").and_then(|address| address.parse().ok());
-    let address = chosen.or(netlink::Netlink::open()?.underlay(None)?.and_then(|device| device.ipv4));
+    let follows_routes = crate::remembered_defaults(layout).unwrap_or_default().have(NewDefault::SourcesByRoute);
+    let taken = if follows_routes { RouteSource::Always } else { RouteSource::IfPrimary };
+    let address = chosen.or(Netlink::open()?.underlay_with(None, taken)?.and_then(|device| device.ipv4));
     address.context("this host has no default route with an IPv4 address: set ipv4-node in cluster.yaml")
 }
 

@@ -27,6 +27,8 @@ pub(super) struct Inputs {
     pub(super) tables: Tables,
     pub(super) own: Node,
     pub(super) ipv6_underlay: bool,
+    /// Without it no gateway counts as dead. This node still serves the pods of nodes that have it.
+    pub(super) has_failover: bool,
     pub(super) uplinks: watch::Receiver<Vec<Uplink>>,
     /// Is told the revision of the endpoints that each round has seen.
     pub(super) revision: watch::Sender<u64>,
@@ -55,7 +57,9 @@ pub(super) async fn run(inputs: Inputs, mut kernel: Pinned) {
                 &routes::ThisNode { own: &inputs.own, ipv6_underlay: inputs.ipv6_underlay, exit, dead },
             )
         };
-        liveness.follow(&candidates);
+        if inputs.has_failover {
+            liveness.follow(&candidates);
+        }
         let result = if written.as_ref() == Some(&wanted) { Ok(()) } else { egress::write(&mut kernel, &wanted) };
         let filters = accept_replies(&inputs.uplinks.borrow(), &wanted);
         written = result.is_ok().then_some(wanted);

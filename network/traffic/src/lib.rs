@@ -22,7 +22,7 @@ use std::time::Duration;
 
 use datapath::{Datapath, Uplink, kernel::Pinned};
 use kvstore::{Backend, Leases};
-use model::Node;
+use model::{Defaults, NewDefault, Node};
 use runtime::Tasks;
 use statedb::{Reader, Writer};
 use tables::{
@@ -45,6 +45,7 @@ pub struct Config {
     pub devices: Option<String>,
     /// Without that option: whether every device is served, or only those with a default route or the node's address.
     pub serves_all_devices: bool,
+    pub defaults: Defaults,
     pub has_ipv6_underlay: bool,
     pub has_host_firewall: bool,
     pub has_kubernetes: bool,
@@ -135,6 +136,7 @@ impl Traffic {
                 tables,
                 own,
                 ipv6_underlay: config.has_ipv6_underlay,
+                has_failover: config.defaults.have(NewDefault::GatewayFailover),
                 uplinks,
                 revision: egress_revision,
             };

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 
 use anyhow::{Context, Result};
 use datapath::Uplink;
+use model::NewDefault;
 use runtime::Tasks;
 use statedb::Writer;
 use tables::{Alarm, HostRoute};
@@ -26,6 +27,7 @@ pub(super) struct Uplinks {
     /// `--devices` as it was given.
     list: Option<String>,
     serves_all_devices: bool,
+    has_sources_by_route: bool,
     node_ips: Vec<IpAddr>,
     options: TrafficOptions,
     has_asymmetric_routes: bool,
@@ -57,6 +59,7 @@ impl Uplinks {
             network,
             list: config.devices.clone(),
             serves_all_devices: config.serves_all_devices,
+            has_sources_by_route: config.defaults.have(NewDefault::SourcesByRoute),
             node_ips: config.own.ips(model::AddressKind::InternalIp).collect(),
             options: config.options.clone(),
             has_asymmetric_routes: config.has_asymmetric_routes,
@@ -103,7 +106,9 @@ impl Uplinks {
             addresses: addresses.iter().map(|row| &**row).collect(),
             routes: routes.iter().map(|row| &**row).filter(|route| !route.is_local).collect(),
             ips: &self.node_ips,
+            has_sources_by_route: self.has_sources_by_route,
         };
+        let rules: Vec<_> = rules.iter().filter(|_| self.has_sources_by_route).collect();
         let Selection { served, left_out } = match self.list.as_deref() {
             None if !self.serves_all_devices => selection::select_main(&node, &self.in_use.borrow()),
             list => selection::select(&node, list),

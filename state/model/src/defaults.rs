@@ -17,6 +17,10 @@ pub struct UnknownDefaults;
 pub enum NewDefault {
     /// Every device that faces a network is served, and node ports answer at every address.
     AllDevices,
+    /// Routes choose the node's address and the sources of masquerading, and rules by source apply to translated packets.
+    SourcesByRoute,
+    /// An egress gateway that answers no ping is replaced.
+    GatewayFailover,
     /// Pods reach the addresses of other nodes masqueraded, or through the tunnel.
     SymmetricWaysToNodes,
     /// `loadBalancerSourceRanges` holds for pods and nodes, too.
@@ -92,8 +96,10 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 9] = [
+    pub const ALL: [Self; 11] = [
         Self::AllDevices,
+        Self::SourcesByRoute,
+        Self::GatewayFailover,
         Self::SymmetricWaysToNodes,
         Self::SourceRangesInside,
         Self::BalancersBesideKubeProxy,
@@ -107,6 +113,8 @@ impl NewDefault {
     pub fn since(self) -> Release {
         match self {
             Self::AllDevices
+            | Self::SourcesByRoute
+            | Self::GatewayFailover
             | Self::SymmetricWaysToNodes
             | Self::SourceRangesInside
             | Self::BalancersBesideKubeProxy

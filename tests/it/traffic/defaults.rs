@@ -19,8 +19,12 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     let other_node = cluster.nodes[1].at(false, PORT);
     let masqueraded = cluster.client.connect(other_node)?;
     ensure!(masqueraded.seen_as == cluster.nodes[0].ip(false), "control");
+    let way_out = format!("{}/32 dev eth0 src {}", cluster.outside.ip(false), further.ip());
+    cluster.nodes[0].run(&format!("ip route add {way_out}"))?;
+    let source = |cluster: &Cluster| anyhow::Ok(cluster.client.connect(cluster.outside.at(false, PORT))?.seen_as);
 
     restart(cluster, "0.2.0")?;
+    ensure!(source(cluster)? == cluster.nodes[0].ip(false), "masquerading has taken the route's source");
     let Cluster { client, outside, .. } = &*cluster;
     let plain = client.connect(other_node)?;
     ensure!(plain.seen_as == client.ip(false), "the other node sees {}", plain.seen_as);
@@ -39,10 +43,12 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     cluster.client.is_dropped(service.balancer, Reason::SourceRange)?;
     cluster.outside.connect(further)?;
     cluster.nodes[0].connect(loopback)?;
+    ensure!(source(cluster)? == further.ip(), "masquerading has not taken the route's source");
+    cluster.nodes[0].run(&format!("ip route del {way_out}"))?;
     cluster.nodes[0].run(&format!("ip address del {}/32 dev eth0", further.ip())).map(drop)
 }
 
-fn restart(cluster: &mut Cluster, defaults: &str) -> Result<()> {
+pub(super) fn restart(cluster: &mut Cluster, defaults: &str) -> Result<()> {
     let mut words = cluster.mesh.agents["east-1"].command_line().to_vec();
     words.push(format!("--defaults-of={defaults}"));
     cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;

@@ -10,6 +10,7 @@ use testbed::demo::SETTLE;
 use testbed::{PodSpec, wait_until};
 
 use super::cluster::Cluster;
+use super::defaults;
 use super::peer::{ANSWER, Connection, PORT, Peer};
 use super::site::Link;
 use crate::traffic::drops::Reason;
@@ -160,6 +161,13 @@ pub(super) fn another_node_takes_over(cluster: &mut Cluster) -> Result<()> {
     wait_until("the next node is the gateway", SETTLE, || is_seen(&cluster.near, third.ipv4.into()))?;
     println!("the gateway was replaced after {:?}", died.elapsed());
     ensure!(died.elapsed() <= Duration::from_secs(5), "it took {:?}", died.elapsed());
+    // An upgrade from 0.2.0 replaced a working gateway whose host policy allowed no ping.
+    defaults::restart(cluster, "0.2.0")?;
+    let has_the_first = || cluster.shows("bpf egress list", &format!("gateway {}", second.ipv4));
+    has_the_first()?;
+    std::thread::sleep(Duration::from_millis(1500));
+    has_the_first().context("when a first ping would have been missed")?;
     cluster.mesh.network.set_port(&second.uplink, true)?;
+    defaults::restart(cluster, "0.4.0")?;
     cluster.delete(KIND)
 }

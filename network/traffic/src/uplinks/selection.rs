@@ -20,6 +20,8 @@ pub(super) struct Node<'a> {
     pub(super) routes: Vec<&'a HostRoute>,
     /// Its addresses in the cluster.
     pub(super) ips: &'a [IpAddr],
+    /// Otherwise each device has one source, and it is one of its own.
+    pub(super) has_sources_by_route: bool,
 }
 
 #[derive(Debug, Default)]
@@ -157,6 +159,7 @@ pub(super) mod tests {
             addresses: addresses.iter().collect(),
             routes: routes.iter().collect(),
             ips: &ips,
+            has_sources_by_route: true,
         })
     }
 

@@ -16,6 +16,10 @@ const UNIQUE_LOCAL: Ipv6Addr = Ipv6Addr::new(0xfc00, 0, 0, 0, 0, 0, 0, 0);
 
 /// The source for the device's default route, or the one that such a route would have.
 pub(super) fn of_device(node: &Node<'_>, device: u32, family: IpFamily) -> Option<IpAddr> {
+    let has_own = || own_addresses(node, device).next().is_some();
+    if !node.has_sources_by_route && has_own() {
+        return first_of_device(node, device, family);
+    }
     let defaults = node.routes.iter().filter(|route| {
         route.device == device && route.destination.bits() == 0 && route.destination.family() == family
     });
@@ -26,8 +30,32 @@ pub(super) fn of_device(node: &Node<'_>, device: u32, family: IpFamily) -> Optio
         .or_else(|| choose(node, device, Prefix::try_new(any, 3).ok()?, route.and_then(|route| route.via)))
 }
 
+/// As release 0.2.0 chose: the default route's source only if it is a primary IPv4 address of the device.
+fn first_of_device(node: &Node<'_>, device: u32, family: IpFamily) -> Option<IpAddr> {
+    let own = || own_addresses(node, device).filter(move |ip| IpFamily::of(*ip) == family);
+    let is_default = |route: &&&HostRoute| {
+        route.device == device
+            && route.table == HostRoute::MAIN
+            && route.destination.bits() == 0
+            && route.destination.is_ipv4()
+    };
+    let named = node.routes.iter().filter(is_default).min_by_key(|route| route.metric).and_then(|route| route.source);
+    own().find(|ip| Some(*ip) == named).or_else(|| own().next())
+}
+
+/// The lasting ones that reach beyond the link, in the kernel's order.
+fn own_addresses(node: &Node<'_>, device: u32) -> impl Iterator<Item = IpAddr> {
+    let mut own: Vec<_> = node.addresses.iter().filter(|it| it.device == device && it.is_lasting).collect();
+    own.sort_by_key(|address| address.position);
+    let is_of_link = |ip: IpAddr| matches!(ip, IpAddr::V4(ip) if ip.is_link_local());
+    own.into_iter().map(|address| address.ip).filter(move |ip| is_routable(*ip) && !is_of_link(*ip))
+}
+
 /// The sources that differ from those of their devices.
 pub(super) fn by_destination(node: &Node<'_>, served: &[Uplink]) -> Sources {
+    if !node.has_sources_by_route {
+        return Sources::new();
+    }
     let unique_local = Prefix::try_new(UNIQUE_LOCAL.into(), 7).expect("it is a prefix");
     let mut routes: Vec<_> = node.routes.iter().filter(|route| is_routable(route.destination.addr())).collect();
     routes.sort_by_key(|route| (route.destination.bits(), route.table != HostRoute::MAIN, route.metric));
@@ -112,6 +140,29 @@ mod tests {
         let nested =
             ["2 0.0.0.0/0 192.0.2.1", "2 10.0.0.0/8 10.1.0.1", "2 10.2.0.0/16 10.1.0.1", "2 10.3.0.0/16 192.0.2.1"];
         check(&two, &nested, "192.0.2.11 10.0.0.0/8=10.1.0.11 10.3.0.0/16=192.0.2.11");
+    }
+
+    /// Regression: an upgrade from 0.2.0 changed the address by which peers knew the pods.
+    #[test]
+    fn without_sources_by_route_a_device_has_one_source_of_its_own() {
+        let addresses = [
+            "1 192.0.2.62/32",
+            "2 169.254.0.1/16",
+            "2 10.1.0.11/24",
+            "2 192.0.2.11/24",
+            "2 fd01::11/64",
+            "2 2001:db8::11/64",
+        ];
+        for (named, expected) in [("", "10.1.0.11"), ("192.0.2.62", "10.1.0.11"), ("192.0.2.11", "192.0.2.11")] {
+            let routes = [&*format!("2 0.0.0.0/0 192.0.2.1 {named}"), "2 10.0.0.0/8 10.1.0.1", "2 ::/0 fe80::1"];
+            with_node("lo:internal eth0", &addresses, &routes, |node| {
+                let (devices, addresses, routes) = (node.devices.clone(), node.addresses.clone(), node.routes.clone());
+                let node = Node { devices, addresses, routes, ips: node.ips, has_sources_by_route: false };
+                let served = select(&node, None).served;
+                assert_eq!((served[0].ipv4, served[0].ipv6), (expected.parse().ok(), "fd01::11".parse().ok()));
+                assert_eq!(by_destination(&node, &served), Sources::new());
+            });
+        }
     }
 
     #[test]

@@ -78,7 +78,9 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !options.encrypts(),
         NewDefault::BalancersBesideKubeProxy => !options.is_on("kube-proxy-replacement"),
         NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
-        NewDefault::SourceRangesInside
+        NewDefault::GatewayFailover => options.is_on("enable-egress-gateway"),
+        NewDefault::SourcesByRoute
+        | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies
         | NewDefault::StrictProxyFields
         | NewDefault::FlowMapsByProtocol => true,
@@ -90,6 +92,13 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::AllDevices => {
             "Node ports and host ports answer at every address of a node, and take their numbers from its own programs at 127.0.0.1. \
              Masquerading and the host firewall apply at every device that faces a network. --nodeport-addresses and --devices narrow that down"
+        }
+        NewDefault::SourcesByRoute => {
+            "On a node with several addresses, the `src` of its routes becomes its own address, unless an option names that, and \
+             the source of masquerading. Rules by source apply to translated packets"
+        }
+        NewDefault::GatewayFailover => {
+            "An egress gateway that answers no ping is replaced by the next node that matches, so host policies must allow pings"
         }
         NewDefault::SymmetricWaysToNodes => {
             "Pods reach the addresses of other nodes masqueraded, or else through the tunnel. With masquerading those nodes see \

@@ -76,8 +76,8 @@ const ONLY_ETHERNET: &str = "The host firewall opens at devices without Ethernet
 
 /// Nobody has to set an option for these, so no option tells whether they are in use.
 const LACKING_IN_0_2: &str = "All else that the changelog of 0.3.0 lists as added ends, too. That includes node ports and masquerading at \
-    VPN devices, multipath routes, rules by source, node ports at loopback and floating addresses, the replacement of an egress \
-    gateway that dies, podman and ctr, and the Multi-Cluster Services API on Kubernetes";
+    VPN devices, multipath routes, node ports at loopback and floating addresses, podman and ctr, and \
+    the Multi-Cluster Services API on Kubernetes";
 
 /// An agent as it is set up.
 struct Agent {
@@ -165,6 +165,11 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::AllDevices if before.uses("nodeport-addresses") => return None,
         NewDefault::PublishedAbilitiesOnly if !after.has(NewDefault::SymmetricWaysToNodes) => return None,
         NewDefault::AllDevices => Loss::other("Node ports and host ports answer only at the node's own addresses"),
+        NewDefault::SourcesByRoute => Loss::other(
+            "On a node with several addresses, its own address, unless an option names that, and the source of masquerading may \
+             become the first of the device. Rules by source no longer apply to translated packets",
+        ),
+        NewDefault::GatewayFailover => Loss::other("An egress gateway that dies is not replaced"),
         NewDefault::SymmetricWaysToNodes => Loss::other(
             "Pods reach the addresses of other nodes beside the tunnel and with their own address, so the network must carry that",
         ),
