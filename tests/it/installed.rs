@@ -152,6 +152,12 @@ fn remove(host: &Host) -> Result<()> {
     let said = host.run("/var/lib/dpkg/info/causeway.prerm upgrade 0.1.0")?;
     ensure!(said.contains("does not start with /etc/causeway/store.yaml"), "{said}");
 
+    // The power may fail between `preinst` and `postinst`.
+    host.run(
+        "rm /var/lib/causeway/defaults-of; /var/lib/dpkg/info/causeway.preinst upgrade 0.1.0
+         grep 0.2.0 /var/lib/causeway/defaults-of",
+    )?;
+
     // This package has the version of 0.2.0, which remembered no defaults.
     host.run(
         "dpkg --remove causeway; cp -a /var/lib/causeway /srv/state; rm /srv/state/defaults-of
