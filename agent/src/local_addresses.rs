@@ -39,6 +39,8 @@ pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) ->
     let (ranges, serves_ports, has_firewall) =
         (args.traffic.nodeport_addresses.clone(), args.traffic.serves_host_ports(), args.enable_host_firewall);
     let has_further_ports = args.defaults().have(NewDefault::AllDevices) || !ranges.is_empty();
+    // The firewall was open at their addresses, which no defaults may keep.
+    let has_local_routes = args.defaults().have(NewDefault::LocalRoutesAreHost) || has_firewall;
     let mut changes = network.watch();
     let update = move || {
         let alarm = |name: &str, message: Option<String>| match message {
@@ -46,7 +48,8 @@ pub(crate) fn follow(tasks: &Tasks, args: &Args, own: &Node, tables: &Tables) ->
             None => drop(alarms.delete(&name.into())),
         };
         let (devices, addresses) = (network.devices.snapshot(), network.addresses.snapshot());
-        let (mut of_host, too_large) = of_local_routes(&network.routes.snapshot());
+        let (mut of_host, too_large) =
+            if has_local_routes { of_local_routes(&network.routes.snapshot()) } else { (BTreeSet::new(), None) };
         let is_of_host = |address: &&_| device_name(&devices, address).is_some_and(|name| name != SERVICES);
         of_host.extend(addresses.iter().map(|row| &**row).filter(is_of_host).flat_map(answered));
         let mut with_ports =

@@ -19,6 +19,8 @@ pub enum NewDefault {
     AllDevices,
     /// Routes choose the node's address and the sources of masquerading, and rules by source apply to translated packets.
     SourcesByRoute,
+    /// To policy, the addresses of local routes are the host, also without the host firewall.
+    LocalRoutesAreHost,
     /// An egress gateway that answers no ping is replaced.
     GatewayFailover,
     /// Pods reach the addresses of other nodes masqueraded, or through the tunnel.
@@ -96,9 +98,10 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 11] = [
+    pub const ALL: [Self; 12] = [
         Self::AllDevices,
         Self::SourcesByRoute,
+        Self::LocalRoutesAreHost,
         Self::GatewayFailover,
         Self::SymmetricWaysToNodes,
         Self::SourceRangesInside,
@@ -114,6 +117,7 @@ impl NewDefault {
         match self {
             Self::AllDevices
             | Self::SourcesByRoute
+            | Self::LocalRoutesAreHost
             | Self::GatewayFailover
             | Self::SymmetricWaysToNodes
             | Self::SourceRangesInside

@@ -9,6 +9,8 @@ use super::cluster::Cluster;
 use super::drops::Reason;
 use super::peer::PORT;
 
+const LOCAL_RANGE: &str = "198.18.7.0/30";
+
 /// With masquerading and without kube-proxy.
 pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     let spec = json!({"type": "LoadBalancer", "loadBalancerSourceRanges": ["198.51.100.0/24"]});
@@ -21,10 +23,13 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     ensure!(masqueraded.seen_as == cluster.nodes[0].ip(false), "control");
     let way_out = format!("{}/32 dev eth0 src {}", cluster.outside.ip(false), further.ip());
     cluster.nodes[0].run(&format!("ip route add {way_out}"))?;
+    cluster.nodes[0].run(&format!("ip route add local {LOCAL_RANGE} dev lo"))?;
+    let is_host = |cluster: &Cluster| anyhow::Ok(cluster.causeway("bpf ipcache list")?.contains("198.18.7."));
     let source = |cluster: &Cluster| anyhow::Ok(cluster.client.connect(cluster.outside.at(false, PORT))?.seen_as);
 
     restart(cluster, "0.2.0")?;
     ensure!(source(cluster)? == cluster.nodes[0].ip(false), "masquerading has taken the route's source");
+    ensure!(!is_host(cluster)?, "rules by CIDR no longer match the addresses of a local route");
     let Cluster { client, outside, .. } = &*cluster;
     let plain = client.connect(other_node)?;
     ensure!(plain.seen_as == client.ip(false), "the other node sees {}", plain.seen_as);
@@ -44,7 +49,8 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     cluster.outside.connect(further)?;
     cluster.nodes[0].connect(loopback)?;
     ensure!(source(cluster)? == further.ip(), "masquerading has not taken the route's source");
-    cluster.nodes[0].run(&format!("ip route del {way_out}"))?;
+    ensure!(is_host(cluster)?, "the addresses of a local route are not the host's");
+    cluster.nodes[0].run(&format!("ip route del {way_out}; ip route del local {LOCAL_RANGE} dev lo"))?;
     cluster.nodes[0].run(&format!("ip address del {}/32 dev eth0", further.ip())).map(drop)
 }
 

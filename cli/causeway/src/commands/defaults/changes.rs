@@ -78,6 +78,7 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::SymmetricWaysToNodes | NewDefault::PublishedAbilitiesOnly => has_tunnel && !options.encrypts(),
         NewDefault::BalancersBesideKubeProxy => !options.is_on("kube-proxy-replacement"),
         NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
+        NewDefault::LocalRoutesAreHost => !options.is_on("enable-host-firewall"),
         NewDefault::GatewayFailover => options.is_on("enable-egress-gateway"),
         NewDefault::SourcesByRoute
         | NewDefault::SourceRangesInside
@@ -96,6 +97,9 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::SourcesByRoute => {
             "On a node with several addresses, the `src` of its routes becomes its own address, unless an option names that, and \
              the source of masquerading. Rules by source apply to translated packets"
+        }
+        NewDefault::LocalRoutesAreHost => {
+            "The addresses of local routes are `host` to policy, so rules for `world` or by CIDR no longer match them"
         }
         NewDefault::GatewayFailover => {
             "An egress gateway that answers no ping is replaced by the next node that matches, so host policies must allow pings"

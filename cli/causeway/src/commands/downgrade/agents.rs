@@ -152,8 +152,13 @@ fn of_default(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss
 
 /// 0.3.0 has its own defaults, also for an installation that has kept those of 0.2.0.
 fn with(default: NewDefault) -> Loss {
-    let opens =
-        matches!(default, NewDefault::AllDevices | NewDefault::XdpSelectsBackends | NewDefault::StrictProxyFields);
+    let opens = matches!(
+        default,
+        NewDefault::AllDevices
+            | NewDefault::LocalRoutesAreHost
+            | NewDefault::XdpSelectsBackends
+            | NewDefault::StrictProxyFields
+    );
     Loss { kind: if opens { Kind::Security } else { Kind::Other }, text: changes::text(default).to_owned() }
 }
 
@@ -169,6 +174,9 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
             "On a node with several addresses, its own address, unless an option names that, and the source of masquerading may \
              become the first of the device. Rules by source no longer apply to translated packets",
         ),
+        NewDefault::LocalRoutesAreHost => {
+            Loss::of_security("The addresses of local routes are `world` to policy, and no longer `host`")
+        }
         NewDefault::GatewayFailover => Loss::other("An egress gateway that dies is not replaced"),
         NewDefault::SymmetricWaysToNodes => Loss::other(
             "Pods reach the addresses of other nodes beside the tunnel and with their own address, so the network must carry that",
