@@ -43,7 +43,7 @@ pub struct Config {
     pub own: Node,
     /// `--devices`, as it was given.
     pub devices: Option<String>,
-    /// Without that option: whether every device is served, or only those with a default route or the node's address.
+    /// Whether every kind of device is served, and without that option every device; otherwise they are chosen as in 0.2.0.
     pub serves_all_devices: bool,
     pub defaults: Defaults,
     pub has_ipv6_underlay: bool,

@@ -6,7 +6,7 @@ mod sources;
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, anyhow};
 use datapath::Uplink;
 use model::NewDefault;
 use runtime::Tasks;
@@ -95,7 +95,12 @@ impl Uplinks {
         let filters = self.behind_rules.iter().try_for_each(|name| datapath::accept_other_return_path(name));
         let xdp = self.without_xdp.as_ref().map(|why| format!("{why}; --bpf-lb-acceleration=best-effort accepts that"));
         report(alarms, "uplinks", devices.and(ranges).and(filters.map_err(Into::into)).and(notice(xdp)));
-        report(alarms, "devices-left-out", notice((!self.left_out.is_empty()).then(|| self.left_out.join("; "))));
+        let left_out = match (!self.left_out.is_empty()).then(|| self.left_out.join("; ")) {
+            // These devices were asked for, so 0.2.0 was degraded too.
+            Some(text) if !self.serves_all_devices => Err(anyhow!(text)),
+            text => notice(text),
+        };
+        report(alarms, "devices-left-out", left_out);
     }
 
     fn update_devices(&mut self) -> Result<()> {
@@ -109,9 +114,9 @@ impl Uplinks {
             has_sources_by_route: self.has_sources_by_route,
         };
         let rules: Vec<_> = rules.iter().filter(|_| self.has_sources_by_route).collect();
-        let Selection { served, left_out } = match self.list.as_deref() {
-            None if !self.serves_all_devices => selection::select_main(&node, &self.in_use.borrow()),
-            list => selection::select(&node, list),
+        let Selection { served, left_out } = match self.serves_all_devices {
+            true => selection::select(&node, self.list.as_deref()),
+            false => selection::select_as_0_2(&node, self.list.as_deref(), &self.in_use.borrow()),
         };
         self.left_out = left_out;
         let tables: BTreeSet<u32> =

@@ -32,26 +32,43 @@ pub(super) struct Selection {
     pub(super) left_out: Vec<String>,
 }
 
-/// Only the Ethernet devices with a default route or the node's address. One that is `in_use` stays, because it may lack these
-/// for a moment.
-pub(super) fn select_main(node: &Node<'_>, in_use: &[Uplink]) -> Selection {
-    let mut selection = select(node, None);
-    let is_main = |device: &Uplink| {
+/// As release 0.2.0 chose: the Ethernet devices with an address that `list` means; without one, those with a default route or the
+/// node's address. One that is `in_use` stays, because it may lack these for a moment.
+pub(super) fn select_as_0_2(node: &Node<'_>, list: Option<&str>, in_use: &[Uplink]) -> Selection {
+    let addresses = |device: u32| node.addresses.iter().filter(move |address| address.device == device);
+    let is_main = |device: u32| {
         let leads_out = |route: &&HostRoute| route.table == HostRoute::MAIN && route.destination.bits() == 0;
-        node.routes.iter().filter(|route| route.device == device.index).any(leads_out)
-            || node.addresses.iter().any(|address| address.device == device.index && node.ips.contains(&address.ip))
+        node.routes.iter().filter(|route| route.device == device).any(leads_out)
+            || addresses(device).any(|address| node.ips.contains(&address.ip))
     };
-    let was_served = |device: &Uplink| in_use.iter().any(|served| served.index == device.index);
-    selection.served.retain(|device| device.has_ethernet && (is_main(device) || was_served(device)));
-    selection.left_out.clear();
-    if selection.served.is_empty() {
-        selection.left_out.push("no Ethernet device leads out of this node: name one with --devices".to_owned());
+    let is_meant = |device: u32| match list {
+        Some(_) => is_main(device) || addresses(device).any(|address| sources::is_routable(address.ip)),
+        None => is_main(device),
+    };
+    let was_served = |device: u32| in_use.iter().any(|served| served.index == device);
+    let meant = select_without(node, list, &[]).served.into_iter();
+    let meant = meant.filter(|device| is_meant(device.index) || was_served(device.index));
+    let (served, others): (Vec<_>, Vec<_>) = meant.partition(|device| device.has_ethernet);
+    let left_out = |Uplink { name, .. }| {
+        format!(
+            "{name} has no masquerading, node ports or host firewall, because the defaults of 0.2.0 serve only Ethernet: move on to \
+             newer ones, or leave it out with --devices"
+        )
+    };
+    let mut left_out: Vec<String> = others.into_iter().map(left_out).collect();
+    if served.is_empty() {
+        left_out.push("no Ethernet device leads out of this node: name one with --devices".to_owned());
     }
-    selection
+    Selection { served, left_out }
 }
 
 /// `list` is `--devices`.
 pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
+    select_without(node, list, &OTHER_POD_NETWORKS)
+}
+
+/// Passes over the devices whose names begin as one of `pod_networks`, unless the list names them.
+fn select_without(node: &Node<'_>, list: Option<&str>, pod_networks: &[&str]) -> Selection {
     let mut selection = Selection::default();
     let mut defaults: Vec<_> =
         node.routes.iter().filter(|route| route.table == HostRoute::MAIN && route.destination.bits() == 0).collect();
@@ -62,7 +79,7 @@ pub(super) fn select(node: &Node<'_>, list: Option<&str>) -> Selection {
     for device in node.devices.iter().filter(faces_network) {
         let addresses = || node.addresses.iter().filter(|address| address.device == device.index);
         let verdict = device_list::verdict(list.unwrap_or_default(), &device.name);
-        let is_of_pods = OTHER_POD_NETWORKS.iter().any(|start| device.name.starts_with(start));
+        let is_of_pods = pod_networks.iter().any(|start| device.name.starts_with(start));
         // Decrypted packets must meet the programs, whatever the list says.
         let is_ours = datapath::WIREGUARD_DEVICES.contains(&device.name.as_str());
         let why = match if is_ours { Verdict::Default } else { verdict } {
@@ -168,13 +185,25 @@ pub(super) mod tests {
     fn with_the_defaults_of_0_2_a_second_card_is_left_alone() {
         let names = |routes: &[&str], in_use: &[Uplink]| {
             let addresses = ["1 192.0.2.11/24", "2 10.9.0.1/24", "3 10.8.0.1/24", "4 10.7.0.1/32"];
-            let found = with_node("eth0 eth1 eth2 wg0:ip", &addresses, routes, |node| select_main(node, in_use));
-            assert_eq!(found.left_out, [""; 0]);
+            let found =
+                with_node("eth0 eth1 eth2 wg0:ip", &addresses, routes, |node| select_as_0_2(node, None, in_use));
+            let is_told = found.left_out.iter().any(|text| text.starts_with("wg0 has no"));
+            assert_eq!(is_told, !routes.is_empty(), "a default route leads through wg0, which is not served");
             (found.served.iter().map(|device| device.name.clone()).collect::<Vec<_>>(), found.served)
         };
         let (served, in_use) = names(&["3 0.0.0.0/0 10.8.0.2", "4 ::/0"], &[]);
         assert_eq!(served, ["eth2", "eth0"]);
         assert_eq!(names(&[], &in_use).0, ["eth0", "eth2"]);
+    }
+
+    /// An upgrade from 0.2.0 opened the host firewall at podman's bridge, and closed it at a VPN and below an excluded VLAN.
+    #[test]
+    fn with_the_defaults_of_0_2_a_list_means_the_ethernet_devices_with_an_address() {
+        let addresses = ["1 192.0.2.11/24", "2 fe80::1/64", "3 10.9.0.1/24", "4 10.88.0.1/16", "5 10.7.0.1/32"];
+        let devices = "eth0 eth1 store0 cni-podman0 tun0:ip";
+        let found = with_node(devices, &addresses, &[], |node| select_as_0_2(node, Some("!store0"), &[]));
+        assert_eq!(Vec::from_iter(found.served.iter().map(|device| &device.name)), ["eth0", "cni-podman0"]);
+        assert!(matches!(&found.left_out[..], [only] if only.starts_with("tun0 has no")), "{:?}", found.left_out);
     }
 
     #[test]

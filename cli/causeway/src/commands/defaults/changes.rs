@@ -92,7 +92,8 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
     match default {
         NewDefault::AllDevices => {
             "Node ports and host ports answer at every address of a node, and take their numbers from its own programs at 127.0.0.1. \
-             Masquerading and the host firewall apply at every device that faces a network. --nodeport-addresses and --devices narrow that down"
+             Masquerading and the host firewall apply at every device that faces a network, but not at those of other pod networks, such \
+             as cni0, unless they are named. --nodeport-addresses and --devices narrow that down"
         }
         NewDefault::SourcesByRoute => {
             "On a node with several addresses, the `src` of its routes becomes its own address, unless an option names that, and \
@@ -170,7 +171,7 @@ mod tests {
         let options = json!({"routing-mode": "native", "kube-proxy-replacement": "true"});
         let options: Options = serde_json::from_value(options).unwrap();
         let listed = of_agents(Defaults::V0_2, Defaults::NEWEST, &options);
-        assert_eq!(beginnings(&listed), ["Node", "loadBalancerSourceRanges", "Policies", "The"]);
+        assert_eq!(beginnings(&listed), ["Node", "On", "The", "loadBalancerSourceRanges", "Policies", "A", "The"]);
         assert!(of_agents(Defaults::V0_3, Defaults::NEWEST, &options).is_empty());
         assert_eq!(of_agents(Defaults::V0_3, Defaults::NEWEST, &Options::default()).len(), 1);
 

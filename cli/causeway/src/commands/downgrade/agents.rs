@@ -195,7 +195,7 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
             Loss::of_security("Only the kernel's maps limit policies, so one namespace can stall the agents for all")
         }
         NewDefault::StrictProxyFields => Loss::other(
-            "A policy that is refused for an error in its Secrets, TLS or listeners comes into force, and those ports allow nothing",
+            "A policy that is refused for an error in its Secrets, TLS or listeners comes into force, with those ports closed",
         ),
         NewDefault::FlowMapsByProtocol => Loss::other("The API's maps ct4, ct6, nat4 and nat6 list all protocols"),
         NewDefault::PublishedAbilitiesOnly => Loss::other(
