@@ -286,6 +286,7 @@ fn every_device_and_address_of_a_node_is_served() {
         .in_both_families("host ports at floating addresses", devices::host_ports_make_way_for_load_balancers)
         .in_both_families("host firewall", host_firewall::covers_every_way_in)
         .in_both_families("routing loops", devices::a_load_balancers_address_never_loops)
+        .in_both_families("a machine with an external IP", devices::a_machine_behind_the_node_keeps_its_other_ports)
         .in_both_families("too many addresses", devices::addresses_that_are_left_out_are_named)
         .destructive_step("options", devices::options_narrow_it_down)
         .run();

@@ -26,14 +26,19 @@ pub fn begins<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
 
 #[inline(always)]
 fn goes_back<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) -> bool {
-    // An external IP may be a real host's, and the node may be the router of containers that want to reach it.
-    let came_by = skb.ingress_ifindex();
-    // SAFETY: the value is read at once.
-    let from_router = came_by == skb.ifindex() || unsafe { UPLINKS.get(came_by) }.is_some_and(|it| it.has_router != 0);
+    // An external IP may be a real host's, and the node may be the router of that host, or of containers that want to reach it.
+    let (came_by, leaves_by) = (skb.ingress_ifindex(), skb.ifindex());
+    let is_between_routers = came_by == leaves_by || (has_router(came_by) && has_router(leaves_by));
     packet.service =
         ServiceKey { addr: packet.daddr(), port: 0, slot: 0, proto: 0, scope: ServiceScope::CLUSTER, pad: 0 };
-    from_router
+    is_between_routers
         && packet.icmp != Icmp::Neighbour
         && lb::frontend(packet).is_some()
         && is_world(ipcache::resolve::<F>(&packet.daddr()).identity)
+}
+
+#[inline(always)]
+fn has_router(device: u32) -> bool {
+    // SAFETY: the value is read at once.
+    unsafe { UPLINKS.get(device) }.is_some_and(|it| it.has_router != 0)
 }

@@ -1,6 +1,7 @@
 //! Nodes with several devices and addresses. `model` tries their combinations.
 
 use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
@@ -131,6 +132,30 @@ pub(super) fn a_load_balancers_address_never_loops(cluster: &Cluster, ipv6: bool
             "nft delete table {family} loop; sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0"
         ))
         .map(drop)
+}
+
+/// The node routes for a machine whose address a Service has as its external IP. Its other ports were dropped as if they looped.
+pub(super) fn a_machine_behind_the_node_keeps_its_other_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let (Cluster { nodes: [node, _], outside, .. }, site) = (cluster, &cluster.sites[0]);
+    let wire = site.connect(node, Link::Card, true)?;
+    let machine = wire.router_ip(ipv6);
+    let way_there = format!("{machine} via {}", node.ip(ipv6));
+    outside.run(&format!("ip route add {way_there}"))?;
+    site.router.run(&format!(
+        "nft delete table inet to-21; ip route add {} via {}",
+        outside.ip(ipv6),
+        wire.node_ip(ipv6)
+    ))?;
+    cluster.service(ipv6, "app=far", &json!({"externalIPs": [machine]}))?;
+    cluster.shows("statedb show devices", &wire.device)?;
+    wait_until("the machine answers", SETTLE, || outside.gets_an_answer(SocketAddr::new(machine, 80)))?;
+    ensure!(outside.exchange(SocketAddr::new(machine, 80))?.server == "far");
+    // The card gets its programs a moment after it appears.
+    for _ in 0..5 {
+        outside.connect(SocketAddr::new(machine, PORT))?;
+        std::thread::sleep(Duration::from_millis(100));
+    }
+    outside.run(&format!("ip route del {way_there}")).map(drop)
 }
 
 /// A guest on a macvlan sends through the node's card, and is not the node.
