@@ -15,6 +15,8 @@ if [ ! -e cgroups ]; then
     if [ "$type" = cgroup2 ] && [ "$parent" != "$folder/" ]; then parent=$(dirname "$parent"); fi
     own=$parent/$(basename "$home")
     echo "$own" >>cgroups
+    # A run that was killed leaves it. The kernel refuses to remove one that has processes.
+    [ ! -d "$own" ] || find "$own" -depth -type d -exec rmdir {} +
     mkdir "$own"
     for file in cpuset.cpus cpuset.mems; do
       if [ "$type" = cgroup ] && [ -e "$own/$file" ]; then cat "$parent/$file" >"$own/$file"; fi
