@@ -118,6 +118,10 @@ impl Cluster {
         let node =
             |name, plan: &testbed::NodePlan| Peer::start(name, &plan.netns, [plan.ipv4.into(), plan.ipv6.into()]);
         let nodes = [node("east-1", &plan.nodes[0])?, node("east-2", &plan.nodes[1])?];
+        for node in &nodes {
+            // For a second after a redirect, Linux would withhold the "port unreachable" by which tests see a refusal.
+            node.run("sysctl -qw net.ipv4.icmp_ratemask=0")?;
+        }
         let outside = Peer::start("outside", &plan.store_netns, [plan.store_ip.into(), "fd00:240::99".parse()?])?;
         let (via4, via6) = (nodes[0].ip(false), nodes[0].ip(true));
         outside.run(&format!(
