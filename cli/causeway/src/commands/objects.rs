@@ -16,6 +16,6 @@ fn name_in_store(kind: &str, namespace: Option<&str>, name: &str) -> String {
 }
 
 /// `Service default/web`, as alarms name it.
-fn title(name_in_store: &str) -> String {
+pub(super) fn title(name_in_store: &str) -> String {
     cli_support::output::visible(&name_in_store.replacen('/', " ", 1))
 }

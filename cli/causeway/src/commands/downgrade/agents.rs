@@ -71,12 +71,12 @@ const OPENED_IN_0_2: &str = "Pods become open: with policy-on-unsupported=open, 
 
 const FEWER_DEVICES: &str = "0.2.0 serves only the devices with a default route or the node's address. Name the other Ethernet devices in `devices` first";
 
-const ONLY_ETHERNET: &str = "The host firewall opens at devices without Ethernet, such as those of a VPN. 0.2.0 cannot serve them, \
-    whatever `devices` says: guard them by other means first";
+const DEVICES_BEYOND_0_2: &str = "The host firewall opens at devices without Ethernet, such as those of a VPN, and at cards without an \
+    address. 0.2.0 cannot serve them, whatever `devices` says: guard them by other means first";
 
 /// Nobody has to set an option for these, so no option tells whether they are in use.
 const LACKING_IN_0_2: &str = "All else that the changelog of 0.3.0 lists as added ends, too. That includes node ports and masquerading at \
-    VPN devices, multipath routes, node ports at loopback and floating addresses, podman and ctr, and \
+    VPN devices and at cards without an address, multipath routes, node ports at loopback and floating addresses, podman and ctr, and \
     the Multi-Cluster Services API on Kubernetes";
 
 /// An agent as it is set up.
@@ -92,7 +92,7 @@ pub(super) fn losses(options: &Options, present: Defaults, target: Defaults) -> 
 
     let mut losses = Vec::new();
     losses.extend(of_devices(&before, &after));
-    losses.extend(of_devices_without_ethernet(&before, &after));
+    losses.extend(of_devices_beyond_0_2(&before, &after));
     losses.extend(of_features(&before, &after));
     losses.extend(of_rules(&before, &after));
     losses.extend(NewDefault::ALL.into_iter().filter_map(|default| of_default(default, &before, &after)));
@@ -118,10 +118,9 @@ fn of_devices(before: &Agent, after: &Agent) -> Option<Loss> {
     changes::matters(NewDefault::AllDevices, &before.options).then(|| Loss::other(FEWER_DEVICES))
 }
 
-fn of_devices_without_ethernet(before: &Agent, after: &Agent) -> Option<Loss> {
-    let may_serve_them = before.serves_all_devices() || !before.options.get("devices").is_empty();
-    let opens = may_serve_them && before.options.is_on("enable-host-firewall") && after.defaults == Defaults::V0_2;
-    opens.then(|| Loss::of_security(ONLY_ETHERNET))
+fn of_devices_beyond_0_2(before: &Agent, after: &Agent) -> Option<Loss> {
+    let opens = before.options.is_on("enable-host-firewall") && after.defaults == Defaults::V0_2;
+    opens.then(|| Loss::of_security(DEVICES_BEYOND_0_2))
 }
 
 fn of_features(before: &Agent, after: &Agent) -> Vec<Loss> {
@@ -249,6 +248,8 @@ mod tests {
         assert!(!is_said(Defaults::V0_3, "devices=eth0"));
         // Regression: to name the device of a VPN ended the warning, and 0.2.0 left it open.
         assert!(told(Defaults::V0_2, "enable-host-firewall devices=eth0,tun0").0.contains("without Ethernet"));
+        // With any defaults, today's agent serves a card that has a default route and no address.
+        assert!(told(Defaults::V0_2, "enable-host-firewall").0.contains("cards without an address"));
         assert!(!told(Defaults::V0_3, "devices=eth0,tun0").0.contains("without Ethernet"));
     }
 

@@ -6,6 +6,7 @@ use model::HttpPattern;
 use serde_json::Value;
 
 use super::losses::Loss;
+use crate::commands::objects::title;
 
 /// The kinds that may have rules for HTTP.
 const KINDS: [(&str, &str); 2] = [
@@ -28,7 +29,7 @@ pub(super) fn loss(objects: &[Value]) -> Option<Loss> {
     let is_refused = |text: &&str| text.parse().is_ok_and(|pattern: HttpPattern| !pattern.is_taken_by_0_2());
     let name = |policy: &Value| {
         let pattern = patterns(policy).find(is_refused)?;
-        Some(format!("{} (`{pattern}`)", k8s::applied_name(policy).replacen('/', " ", 1)))
+        Some(format!("{} (`{pattern}`)", title(&k8s::applied_name(policy))))
     };
     let refused: Vec<String> = objects.iter().filter(is_policy).filter_map(name).collect();
     (!refused.is_empty()).then(|| {
