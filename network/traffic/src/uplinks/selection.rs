@@ -52,7 +52,7 @@ pub(super) fn select_as_0_2(node: &Node<'_>, list: Option<&str>, in_use: &[Uplin
     let left_out = |Uplink { name, .. }| {
         format!(
             "{name} has no masquerading, node ports or host firewall, because the defaults of 0.2.0 serve only Ethernet: move on to \
-             newer ones, or leave it out with --devices"
+             newer ones, or name only the other devices in --devices"
         )
     };
     let mut left_out: Vec<String> = others.into_iter().map(left_out).collect();
