@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use ipam::ClusterPool;
-use model::{ClusterId, IpFamily, Prefix};
+use model::{ClusterId, Defaults, IpFamily, Prefix};
 
 use crate::{KubernetesOptions, Pace};
 
@@ -104,6 +104,9 @@ pub struct Args {
     /// Which policies agents enforce
     #[command(flatten)]
     pub policy: k8s::PolicyOptions,
+    /// Release whose defaults the agents have; the status of policies follows them [default: the newest]
+    #[arg(long, value_name = "RELEASE")]
+    pub defaults_of: Option<Defaults>,
     /// Ingress and CiliumEnvoyConfig
     #[command(flatten)]
     pub gateway: gateway::Options,

@@ -45,6 +45,8 @@ pub struct Config {
     pub snapshots: Option<PathBuf>,
     /// Which policies agents enforce.
     pub policy: k8s::PolicyOptions,
+    /// The defaults that agents have.
+    pub defaults: model::Defaults,
     /// What is done with Ingresses.
     pub gateway: gateway::Options,
     /// What to write back, if they come from an API server.
@@ -125,6 +127,7 @@ impl Config {
             snapshots: (args.lib_dir.as_ref())
                 .map(|directory| directory.join("operator-snapshots").join(args.own.name.as_str())),
             policy: args.policy,
+            defaults: args.defaults_of.unwrap_or(model::Defaults::NEWEST),
             gateway: args.gateway.clone(),
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
             identity: format!("{}-{}", host.trim(), std::process::id()),

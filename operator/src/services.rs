@@ -46,6 +46,7 @@ pub(crate) fn follow(
     let parse = k8s::ParseOptions {
         derive_services: config.service_exports,
         policy: config.policy,
+        defaults: config.defaults,
         gateway: Some(config.gateway.clone()),
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };

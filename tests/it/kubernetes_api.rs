@@ -83,6 +83,7 @@ fn kubernetes_gets_status_events_and_objects_with_the_rights_of_the_chart() {
         .stage_mut("rights", rights::each_right_is_used_and_none_is_missing)
         .stage_mut("redirects", rights::a_policy_without_effect_raises_an_alarm)
         .stage_mut("deleted node", writes::a_deleted_node_is_gone_once_its_agent_is)
+        .stage_mut("older defaults", writes::verdicts_follow_the_defaults_of_the_agents)
         .run();
 }
 

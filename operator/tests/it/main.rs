@@ -83,6 +83,7 @@ impl Bench {
         let process = Process::default();
         let config = Config {
             policy: Default::default(),
+            defaults: model::Defaults::NEWEST,
             gateway: Default::default(),
             own: clustermesh::Own {
                 name: "east".parse().unwrap(),

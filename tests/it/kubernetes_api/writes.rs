@@ -4,6 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::{Mesh, wait_until};
 
+use super::multi_cluster::restart_operator;
 use super::objects::{self, PODS, POLICIES, SERVICES, WITHIN, api, apply, causeway, shows};
 
 const TAINT: &str = "node.cilium.io/agent-not-ready";
@@ -136,6 +137,25 @@ pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Res
     );
     apply(mesh, "/apis/networking.k8s.io/v1/namespaces/shop/networkpolicies", policy)?;
     has_event(mesh, "NetworkPolicy", "although policyTypes does not have Ingress")
+}
+
+/// Regression: the status called a policy invalid that agents with the defaults of 0.2.0 enforce.
+pub(super) fn verdicts_follow_the_defaults_of_the_agents(mesh: &mut Mesh) -> Result<()> {
+    let mut policy = objects::policy_for("");
+    let wrong_secret = json!({"http": [{"headerMatches": [{"name": "X", "secret": {"name": "s", "key": "k"}}]}]});
+    policy["metadata"]["name"] = "tolerated".into();
+    policy["spec"]["endpointSelector"] = json!({"matchLabels": {"app": "none"}});
+    policy["spec"]["ingress"] =
+        json!([{"toPorts": [{"ports": [{"port": "80", "protocol": "TCP"}], "rules": wrong_secret}]}]);
+    apply(mesh, POLICIES, policy)?;
+    let is_valid = |mesh: &Mesh| {
+        let mut policy = api(mesh).get(&format!("{POLICIES}/tolerated"))?;
+        Ok(policy["status"]["conditions"][0]["status"].take())
+    };
+    shows("False", || is_valid(mesh))?;
+
+    restart_operator(mesh, "east", &["--defaults-of=0.2.0".to_owned()])?;
+    shows("True", || is_valid(mesh)).map(drop)
 }
 
 fn with_status(mesh: &Mesh, path: &str, mut object: Value, status: Value) -> Result<()> {
