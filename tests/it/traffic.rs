@@ -147,11 +147,12 @@ fn envoy_applies_http_rules_and_changes_nothing_else() {
         .step("headers", http::rules::headers_are_changed)
         .step("open connections", http::rules::hold_for_open_connections)
         .step("a refused rule", http::rules::a_refused_one_closes_only_its_listener)
+        .step("Hubble and metrics", http::seen::in_flows_and_metrics)
+        // Its thousands of connections make flows long after it, which push others out of Hubble's memory.
         .step("protocols", http::protocols::pass)
         .step("gRPC", http::protocols::grpc_streams)
         .step("TLS", http::tls::is_named_ended_and_begun)
         .step("own ports", http::ways::nobody_reaches_a_listener)
-        .step("Hubble and metrics", http::seen::in_flows_and_metrics)
         .in_both_families("between pods", http::ways::between_pods)
         .in_both_families("reused ports", http::ways::ports_are_used_again)
         .run();
@@ -288,6 +289,7 @@ fn every_device_and_address_of_a_node_is_served() {
         .in_both_families("routing loops", devices::a_load_balancers_address_never_loops)
         .in_both_families("a machine with an external IP", devices::a_machine_behind_the_node_keeps_its_other_ports)
         .in_both_families("too many addresses", devices::addresses_that_are_left_out_are_named)
+        .step_mut("the defaults of 0.2.0", defaults::those_of_0_2_keep_its_devices_and_its_address)
         .destructive_step("options", devices::options_narrow_it_down)
         .run();
 }

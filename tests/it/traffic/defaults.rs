@@ -8,8 +8,11 @@ use serde_json::json;
 use super::cluster::Cluster;
 use super::drops::Reason;
 use super::peer::PORT;
+use super::site::Link;
 
 const LOCAL_RANGE: &str = "198.18.7.0/30";
+/// An address in the network of the nodes.
+const SECONDARY: &str = "192.168.240.67";
 
 /// With masquerading and without kube-proxy.
 pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
@@ -54,8 +57,45 @@ pub(super) fn those_of_0_2_keep_its_ways(cluster: &mut Cluster) -> Result<()> {
     cluster.nodes[0].run(&format!("ip address del {}/32 dev eth0", further.ip())).map(drop)
 }
 
+/// With a site, and a default route at each node.
+pub(super) fn those_of_0_2_keep_its_devices_and_its_address(cluster: &mut Cluster) -> Result<()> {
+    let service = cluster.service(false, "app=near", &json!({"type": "NodePort"}))?;
+    let node = &cluster.nodes[0];
+    let card = cluster.sites[0].connect(node, Link::Card, false)?;
+    let vpn = cluster.sites[0].connect(node, Link::Tun, true)?;
+    let router = cluster.outside.ip(false);
+    node.run(&format!(
+        "ip address add {SECONDARY}/24 dev eth0
+         ip route replace default via {router} src {SECONDARY}
+         ip route add default dev {} metric 900",
+        vpn.device
+    ))?;
+    let usual = cluster.mesh.agents["east-1"].command_line().to_vec();
+    let mut without_address = usual.clone();
+    without_address.retain(|word| !word.starts_with("--ipv4-node="));
+    // Each address would have node ports, so only the choice of devices decides.
+    without_address.push("--nodeport-addresses=0.0.0.0/0".to_owned());
+
+    restart_as(cluster, without_address, "0.2.0")?;
+    let options = cluster.mesh.node("east-1")?.api("/v1/config/options")?;
+    ensure!(options["ipv4-node"] == cluster.nodes[0].ip(false).to_string(), "the node is {}", options["ipv4-node"]);
+    let at_card = SocketAddr::new(card.node_ip(false), service.node_port);
+    cluster.sites[0].router.is_refused(at_card).context("a second card is not served")?;
+    cluster.shows("status --verbose", &format!("{} has no masquerading, node ports or host firewall", vpn.device))?;
+
+    restart_as(cluster, usual, "0.4.0")?;
+    cluster.sites[0].router.connect(at_card).context("control")?;
+    cluster.nodes[0]
+        .run(&format!("ip route replace default via {router}; ip address del {SECONDARY}/24 dev eth0"))
+        .map(drop)
+}
+
 pub(super) fn restart(cluster: &mut Cluster, defaults: &str) -> Result<()> {
-    let mut words = cluster.mesh.agents["east-1"].command_line().to_vec();
+    let words = cluster.mesh.agents["east-1"].command_line().to_vec();
+    restart_as(cluster, words, defaults)
+}
+
+fn restart_as(cluster: &mut Cluster, mut words: Vec<String>, defaults: &str) -> Result<()> {
     words.push(format!("--defaults-of={defaults}"));
     cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
     cluster.mesh.restart_agent_as("east-1", words)?;
