@@ -121,6 +121,11 @@ pub(super) fn direct_replies_have_the_address_that_the_client_knows(cluster: &Cl
                 .with_context(|| format!("connection {connection} of one port through {nodes:?}"))?;
         }
     }
+    route(cluster, &two, "east-1")?;
+    let first = outside.connect_from(6310, one.balancer)?;
+    let second = outside.connect_from(6310, two.balancer)?;
+    ensure!(second.seen_as != first.seen_as, "through one node, the second connection of a port is translated");
+    first.echo().and(second.echo())?;
     // No other Service has this backend.
     cluster.set_backend(&one, cluster.client.at(ipv6, PORT))?;
     route(cluster, &one, "east-2")?;

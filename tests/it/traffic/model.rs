@@ -17,6 +17,8 @@ use super::site::{Link, Site, Wire};
 const SITES: u8 = 3;
 /// So many seeds in a row share their options, and one cluster.
 const SEEDS_PER_CLUSTER: u64 = 10;
+/// Below the ports that the kernel chooses.
+const FIRST_UNUSED_PORT: u16 = 6400;
 
 #[derive(Debug)]
 struct Options {
@@ -63,6 +65,8 @@ enum Routing {
 /// A connection, and what must become of it.
 struct Expected<'a> {
     from: &'a Peer,
+    /// Without one, the kernel chooses.
+    from_port: Option<u16>,
     to: SocketAddr,
     /// Who answers; `None` if nobody may.
     server: Option<&'a str>,
@@ -87,14 +91,21 @@ pub(super) fn judge(seeds: impl IntoIterator<Item = u64>) -> Result<()> {
         let (cluster, services) = options.start()?;
         for seed in seeds {
             let topology = Topology::random(*seed);
-            try_topology(&cluster, &services, &options, &topology)
+            let unused_port = FIRST_UNUSED_PORT + u16::try_from(seed % SEEDS_PER_CLUSTER)?;
+            try_topology(&cluster, &services, &options, &topology, unused_port)
                 .with_context(|| format!("seed {seed}: {options:?}, {topology:?}"))?;
         }
     }
     Ok(())
 }
 
-fn try_topology(cluster: &Cluster, services: &[Services; 2], options: &Options, topology: &Topology) -> Result<()> {
+fn try_topology(
+    cluster: &Cluster,
+    services: &[Services; 2],
+    options: &Options,
+    topology: &Topology,
+    unused_port: u16,
+) -> Result<()> {
     for node in &cluster.nodes {
         let rule = if topology.drops_invalid { "ct state invalid drop;" } else { "" };
         node.run(&format!(
@@ -115,7 +126,7 @@ fn try_topology(cluster: &Cluster, services: &[Services; 2], options: &Options, 
             }
             expected.extend(of_site);
         }
-        expected.extend(options.expected(cluster, services, ipv6)?);
+        expected.extend(options.expected(cluster, services, ipv6, unused_port)?);
     }
     expected.iter().try_for_each(Expected::check)?;
     drop(wires);
@@ -178,7 +189,13 @@ impl Options {
     }
 
     /// The connections that need no site.
-    fn expected<'a>(&self, cluster: &'a Cluster, services: &Services, ipv6: bool) -> Result<Vec<Expected<'a>>> {
+    fn expected<'a>(
+        &self,
+        cluster: &'a Cluster,
+        services: &Services,
+        ipv6: bool,
+        unused_port: u16,
+    ) -> Result<Vec<Expected<'a>>> {
         let Cluster { client, near, far, nodes: [node, other], outside, .. } = cluster;
         let Services { balanced: [to_near, to_far], direct } = services;
         let (ip, at) = (|peer: &Peer| vec![peer.ip(ipv6)], |peer: &Peer| peer.at(ipv6, PORT));
@@ -206,12 +223,21 @@ impl Options {
             (outside, node.at(ipv6, to_far.node_port), "far", of_node.clone()),
             (outside, to_near.balancer, "near", ip(outside)),
             (outside, to_far.balancer, "far", of_node),
-            (outside, direct.balancer, "far", ip(outside)),
         ];
-        let mut all: Vec<_> =
-            rows.map(|(from, to, server, sources)| Expected { from, to, server: Some(server), sources }).into();
+        let mut all: Vec<_> = rows
+            .map(|(from, to, server, sources)| Expected { from, from_port: None, to, server: Some(server), sources })
+            .into();
+        all.push(Expected {
+            from: outside,
+            // A port that has just led to the same backend through another address would be translated.
+            from_port: Some(unused_port),
+            to: direct.balancer,
+            server: Some("far"),
+            sources: ip(outside),
+        });
         all.push(Expected {
             from: client,
+            from_port: None,
             to: at(outside),
             server: self.masquerades.then_some("outside"),
             sources: ip(node),
@@ -303,12 +329,14 @@ impl Attachment {
         };
         let server = (options.masquerades && self.routing != Routing::BySource).then_some("host");
         // More than once, so that each of several paths is taken.
-        let to_host = |_| Expected { from: pod, to: site.host.at(ipv6, PORT), server, sources: sources.clone() };
+        let to_host =
+            |_| Expected { from: pod, from_port: None, to: site.host.at(ipv6, PORT), server, sources: sources.clone() };
         let mut all: Vec<_> = (0..if server.is_some() { wires.len().pow(2) } else { 1 }).map(to_host).collect();
         for (node, (service, server)) in services.balanced.iter().zip(["near", "far"]).enumerate() {
             let sources = if node == self.node { vec![site.host.ip(ipv6)] } else { of_node.clone() };
             let node_ports = wires.iter().map(|wire| SocketAddr::new(wire.node_ip(ipv6), service.node_port));
-            let to_service = |to| Expected { from: &site.host, to, server: Some(server), sources: sources.clone() };
+            let to_service =
+                |to| Expected { from: &site.host, from_port: None, to, server: Some(server), sources: sources.clone() };
             all.extend(node_ports.chain([service.balancer]).map(to_service));
         }
         Ok(all)
@@ -319,7 +347,10 @@ impl Attachment {
 
 impl Expected<'_> {
     fn check_connection(&self) -> Result<()> {
-        let connection = self.from.connect(self.to)?;
+        let connection = match self.from_port {
+            Some(port) => self.from.connect_from(port, self.to)?,
+            None => self.from.connect(self.to)?,
+        };
         let (from, to, seen_as) = (&self.from.netns, self.to, connection.seen_as);
         ensure!(Some(&*connection.server) == self.server, "from {from} to {to}, {} answers", connection.server);
         ensure!(
