@@ -215,6 +215,14 @@ impl Server {
                 Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
             };
         }
+        // Every release that can encrypt tells its address.
+        if self.answer.features.enable_wireguard && told.is_none() {
+            tracing::warn!(%peer, node = request.node_name, "a host that cannot encrypt is refused");
+            return refuse(
+                StatusCode::CONFLICT,
+                "the cluster encrypts, which this host's release cannot: upgrade it first",
+            );
+        }
         self.admit(&request, peer, (!takes_over).then_some(address)).await
     }
 

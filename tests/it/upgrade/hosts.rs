@@ -35,6 +35,24 @@ fn from_0_2_with_native_routing() {
     there_and_back(V0_2, Features::Native);
 }
 
+/// Regression: it joined, and sent in the clear even after its upgrade.
+#[test]
+#[ignore = "needs --long: it builds release 0.2.0"]
+fn a_host_of_0_2_cannot_join_a_cluster_that_encrypts() {
+    let Some(_machine) = crate::lock_machine("upgrade") else { return };
+    let hosts = start_hosts().unwrap();
+    std::fs::copy(V0_2.package().unwrap(), hosts.folder().join("old.deb")).unwrap();
+    let (server, newcomer) = (hosts.host("a1").unwrap(), hosts.host("a2").unwrap());
+    server.run("dpkg --install /mnt/new.deb; causeway up --cluster-name alpha --enable-wireguard").unwrap();
+    newcomer.run("dpkg --install /mnt/old.deb").unwrap();
+    let refusal = format!("{:#}", join(&hosts, "a2", "").unwrap_err());
+    assert!(refusal.contains("the cluster encrypts"), "{refusal}");
+
+    newcomer.run("apt-get install --yes /mnt/new.deb").unwrap();
+    join(&hosts, "a2", "").unwrap();
+    newcomer.run("grep '^enable-wireguard: true' /etc/causeway/cluster.yaml").unwrap();
+}
+
 #[test]
 #[ignore = "needs --long: it builds release 0.3.0"]
 fn from_0_3_with_the_tunnel() {
