@@ -7,6 +7,7 @@ use tables::Alarm;
 
 /// The options of the host's other processes lie beside the agent's. Those have no status of their own.
 const OTHERS: [&str; 3] = ["store.yaml", "operator.yaml", "apiserver.yaml"];
+const ENCRYPTION: [&str; 2] = ["enable-wireguard", "enable-ipsec"];
 
 /// Takes the files of `--config`. It is only a notice, because the way back waits for a healthy agent.
 pub(crate) fn alarm(own: &[PathBuf]) -> Option<Alarm> {
@@ -16,12 +17,14 @@ pub(crate) fn alarm(own: &[PathBuf]) -> Option<Alarm> {
     let texts: Vec<String> = files.filter_map(|file| std::fs::read_to_string(file).ok()).collect();
     let marked = texts.iter().flat_map(|text| text.lines()).filter_map(|line| line.strip_prefix(OFF_FOR_DOWNGRADE));
     let keys: Vec<&str> = marked.filter_map(key).collect();
+    // A long message loses its middle in the status, so the list comes last.
+    let encryption = if keys.iter().any(|key| ENCRYPTION.contains(key)) { ", so encryption is off" } else { "" };
     let message = format!(
-        "this host is prepared for an older release, so its values of {} are not in force: if it stays with this one, run \
-         `causeway prepare-downgrade --undo`",
+        "this host is prepared for an older release{encryption}. If it stays with this one, run `causeway prepare-downgrade --undo`. \
+         Its values of these are not in force: {}",
         keys.join(", ")
     );
-    (!keys.is_empty()).then(|| Alarm::notice("prepared-for-downgrade", message))
+    (!keys.is_empty()).then(|| Alarm::notice(api::PREPARED_FOR_DOWNGRADE, message))
 }
 
 /// `None` for the further lines of a value.
@@ -45,9 +48,7 @@ mod tests {
         std::fs::write(&files[0], off.map(|line| format!("{OFF_FOR_DOWNGRADE}{line}\r\n")).concat()).unwrap();
         std::fs::write(folder.path().join("store.yaml"), format!("{OFF_FOR_DOWNGRADE}backup-dir: /srv\n")).unwrap();
         let message = alarm(&files).unwrap().message;
-        assert!(
-            message.contains("values of enable-wireguard, hubble-metrics, backup-dir are not in force"),
-            "{message}"
-        );
+        assert!(message.contains("release, so encryption is off."), "{message}");
+        assert!(message.ends_with("not in force: enable-wireguard, hubble-metrics, backup-dir"), "{message}");
     }
 }

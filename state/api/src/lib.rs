@@ -58,7 +58,7 @@ pub use ipam::{IpamReservation, IpamResponse, IpamUse};
 pub use map::{Map, MapEvent, MapRow};
 pub use mesh_view::{AgentState, ClusterView, LATE_SECS, MeshView, MeshViews, NodeView};
 pub use metric::Metric;
-pub use node::{NODES_BEHIND, Node};
+pub use node::{NODES_BEHIND, Node, PREPARED_FOR_DOWNGRADE};
 pub use policy::{PolicyEntry, RefusedPolicy, Selector};
 pub use policy_trace::{PolicyTrace, TraceDirection, TraceParty, TraceVerdict};
 pub use service::{Backend, FrontendAddress, Service};

@@ -6,6 +6,8 @@ use crate::Addressing;
 
 /// The name of the alarm that says which nodes of the cluster run an older release.
 pub const NODES_BEHIND: &str = "nodes/behind";
+/// The name of the alarm that says which options `causeway prepare-downgrade` has turned off on the host.
+pub const PREPARED_FOR_DOWNGRADE: &str = "prepared-for-downgrade";
 
 /// A node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -64,7 +64,7 @@ async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> 
     findings.extend(data_path::findings(&data_paths, options, &config?, &encryption, platform));
     let is_losing = findings.iter().any(|finding| finding.layer >= Layer::Name && finding.layer != Layer::Ranges);
     findings.extend(host::findings(options, host::filtered_packets().saturating_sub(filtered), is_losing));
-    findings.extend(nodes_behind(own, &health));
+    findings.extend(about_releases(own, &health));
     let names = remotes.iter().map(|report| &report.name).chain(states.iter().map(|state| &state.name));
     let remotes = names.cloned().collect::<BTreeSet<_>>().into_iter().collect();
     let manifests = manifests::hashes(options.get("k8s-manifests"));
@@ -77,11 +77,17 @@ async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> 
     })
 }
 
-/// Nodes of an older release cannot say so themselves.
-fn nodes_behind(cluster: &str, health: &Healthz) -> Option<Finding> {
-    let message = health.alarms.iter().find_map(|alarm| alarm.strip_prefix(api::NODES_BEHIND)?.strip_prefix(": "))?;
-    let fix = "causeway defaults    # lists the releases of all nodes; finish the upgrade";
-    Some(super::warning(Layer::Agent, cluster, message, fix))
+/// What is left of an upgrade or a way back. Nodes of an older release cannot say so themselves.
+fn about_releases(cluster: &str, health: &Healthz) -> Vec<Finding> {
+    let fixes = [
+        (api::NODES_BEHIND, "causeway defaults    # lists the releases of all nodes; finish the upgrade"),
+        (api::PREPARED_FOR_DOWNGRADE, "sudo causeway prepare-downgrade --undo    # or install the older release"),
+    ];
+    let finding = |(name, fix): (&str, &str)| {
+        let message = health.alarms.iter().find_map(|alarm| alarm.strip_prefix(name)?.strip_prefix(": "))?;
+        Some(super::warning(Layer::Agent, cluster, message, fix))
+    };
+    fixes.into_iter().filter_map(finding).collect()
 }
 
 /// Checks the store of each client file. An agent without a directory has no remote clusters.

@@ -171,6 +171,7 @@ pub(super) fn the_option_moves_them_on(scene: &Scene) -> Result<()> {
         let has_notice = || anyhow::Ok(host.run("causeway status")?.contains("prepared for an older release"));
         if scene.release == V0_2 && ["a1", "b1"].contains(name) {
             ensure!(has_notice()?, "{name} does not say that options of its store are off");
+            says(host, "causeway doctor || true", |printed| printed.contains("prepare-downgrade --undo    #"))?;
         }
         host.run("causeway prepare-downgrade --undo")?;
         scene.is_ready(name)?;
