@@ -40,6 +40,18 @@ fn each_release_has_its_own_and_a_given_value_wins() {
     });
 }
 
+#[test]
+fn with_those_of_0_2_no_listener_opens_on_ipv6() {
+    with_helm(|| {
+        for (defaults, host) in [("0.2.0", "0.0.0.0"), ("0.3.0", "[::]")] {
+            let rendered =
+                render(&["--set", &format!("defaultsOf={defaults},{MESH},prometheus.enabled=true")]).unwrap();
+            assert!(rendered.contains(&format!("--listen-client-urls=https://{host}:32379")), "{defaults}");
+            assert!(rendered.contains(&format!("--listen-metrics-urls=http://{host}:12381")), "{defaults}");
+        }
+    });
+}
+
 /// Argo CD applied new authorities with each rendering.
 #[test]
 fn with_the_newest_each_rendering_is_the_same() {

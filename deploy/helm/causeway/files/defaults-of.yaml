@@ -66,6 +66,10 @@ underlayProtocol:
   undone: nodes that have only IPv6 addresses have no tunnel
 
 # These rows are no values. _defaults.tpl and protection.yaml do what they say.
+listeners:
+  since: 0.3.0
+  change: the clustermesh API server and the store's metrics also listen on IPv6
+  undone: the clustermesh API server and the store's metrics listen only on IPv4
 other values:
   since: 0.3.0
   change: the rendering fails for values that contradict each other, or promise a protection that Causeway lacks

@@ -39,6 +39,11 @@ neither said, but no value takes this argument from the agents of 0.3.0. Its opt
 {{- end }}
 {{- end }}
 
+{{/* The host of a listener that serves at every address of its node. */}}
+{{- define "causeway.anyAddress" }}
+{{- ternary "0.0.0.0" "[::]" (eq .Values.defaultsOf "0.2.0") }}
+{{- end }}
+
 {{/* Takes (list $ PATH). */}}
 {{- define "causeway.isOn" }}
 {{- $value := (first .).Values.AsMap }}

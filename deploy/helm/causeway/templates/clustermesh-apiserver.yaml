@@ -76,7 +76,7 @@ spec:
           command: [causeway, clustermesh-apiserver, clustermesh]
           args:
             {{- include "causeway.meshArgs" . | nindent 12 }}
-            - --listen-client-urls=https://[::]:{{ $port }}
+            - --listen-client-urls=https://{{ include "causeway.anyAddress" . }}:{{ $port }}
             - --cert-file=/etc/causeway/server/tls.crt
             - --key-file=/etc/causeway/server/tls.key
             - --trusted-ca-file=/etc/causeway/server/ca.crt

@@ -75,7 +75,7 @@ spec:
             - --listen-client-urls=https://{{ include "causeway.urlHost" $store.address }}:{{ $store.port }}
             {{- end }}
             - --advertise-client-urls=https://causeway-store:{{ $store.port }}
-            - --listen-metrics-urls=http://{{ ternary "[::]" "127.0.0.1" .Values.prometheus.enabled }}:{{ $store.metricsPort }}
+            - --listen-metrics-urls=http://{{ ternary (include "causeway.anyAddress" .) "127.0.0.1" .Values.prometheus.enabled }}:{{ $store.metricsPort }}
             - --cert-file=/etc/causeway/server/tls.crt
             - --key-file=/etc/causeway/server/tls.key
             - --trusted-ca-file=/etc/causeway/server/ca.crt
