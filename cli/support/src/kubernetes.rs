@@ -107,6 +107,11 @@ impl Options {
 // === impl Cluster ===
 
 impl Cluster {
+    /// The flags by which a printed command of `causeway` or `kubectl` finds this installation.
+    pub fn flags(&self) -> String {
+        format!("--context {} -n {}", self.context, self.namespace)
+    }
+
     /// The path of the core objects of a kind, such as `secrets`, in Causeway's namespace.
     pub fn path(&self, plural: &str) -> String {
         format!("/api/v1/namespaces/{}/{plural}", self.namespace)

@@ -108,7 +108,7 @@ async fn of_cluster(cluster: &Cluster) -> Result<Report> {
     let installed = Installed::read(cluster).await?;
     let newest = Defaults::NEWEST;
     let how = match installed.release {
-        Some(_) => format!("causeway upgrade --context {} --set defaultsOf={newest}", cluster.context),
+        Some(_) => format!("causeway upgrade {} --set defaultsOf={newest}", cluster.flags()),
         None => format!("set the Helm value defaultsOf={newest}"),
     };
     Ok(Report::new(installed.defaults, installed.changes(installed.defaults, newest)?, how))

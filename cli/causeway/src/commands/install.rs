@@ -149,8 +149,7 @@ impl Install {
             (true, _) => Ok(ExitCode::SUCCESS),
             (false, true) => cluster_status::wait_and_print(cluster, self.wait_duration).await,
             (false, false) => {
-                let Cluster { context, namespace, .. } = cluster;
-                eprintln!("`causeway status --context {context} -n {namespace} --wait` tells when it is ready");
+                eprintln!("`causeway status {} --wait` tells when it is ready", cluster.flags());
                 Ok(ExitCode::SUCCESS)
             }
         }

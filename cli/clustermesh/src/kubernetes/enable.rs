@@ -78,10 +78,11 @@ pub(in super::super) async fn enable(place: &Options, all: &api_server::Enable) 
         let ready = async || installation.check_api_server().await.and(installation.check_agents().await);
         retry::until(all.timeout.unwrap_or(super::connect::TIMEOUT), ready, |()| None).await?;
     }
-    let (name, context) = (installation.name(), &installation.cluster.context);
+    let name = installation.name();
+    let flags = installation.cluster.flags();
     print(&format!(
         "✅ ClusterMesh is enabled in cluster {name}. Enable it in the other cluster, too, and then run:\n  \
-         causeway clustermesh connect --context {context} --destination-context OTHER\n"
+         causeway clustermesh connect {flags} --destination-context OTHER\n"
     ))
 }
 

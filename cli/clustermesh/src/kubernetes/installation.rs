@@ -53,9 +53,9 @@ impl Installation {
     /// The API server's Service.
     pub(super) async fn service(&self) -> Result<Value> {
         let service = self.cluster.get(&format!("{}/{API_SERVER}", self.cluster.path("services"))).await?;
-        let (name, context) = (self.name(), &self.cluster.context);
+        let name = self.name();
         service.with_context(|| {
-            format!("cluster {name} has no API server: run `causeway clustermesh enable --context {context}`")
+            format!("cluster {name} has no API server: run `causeway clustermesh enable {}`", self.cluster.flags())
         })
     }
 

@@ -133,7 +133,7 @@ impl Status {
         });
         lines.push(format!("ℹ️  KVStoreMesh is {}", if self.mirrors.is_some() { "enabled" } else { "disabled" }));
         let lines: Vec<String> = lines.iter().map(|line| visible(line)).collect();
-        format!("{}\n\n{}", lines.join("\n"), self.agents.text(self.mirrors.as_ref(), &installation.cluster.context))
+        format!("{}\n\n{}", lines.join("\n"), self.agents.text(self.mirrors.as_ref(), &installation.cluster.flags()))
     }
 
     /// Cilium's JSON, without the private key that it has.

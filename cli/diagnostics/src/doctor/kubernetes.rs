@@ -30,7 +30,7 @@ pub(super) async fn examine(cluster: &Cluster, limit: Duration) -> Result<Vec<Ex
     let answers: Vec<_> = stream::iter(&agents).map(ask).buffered(AT_ONCE).collect().await;
     let config = cluster.get(&format!("{}/causeway-config", cluster.path("configmaps"))).await?.unwrap_or_default();
     let name = config["data"]["cluster-name"].as_str().unwrap_or(context);
-    let kubectl = format!("kubectl --context {context} -n {namespace}");
+    let kubectl = format!("kubectl {}", cluster.flags());
     let examination = |(pod, answer): (&Pod, Result<Examination>)| match answer {
         Ok(answer) => Examination { cluster: name.to_owned(), node: pod.node.clone(), ..answer },
         Err(error) => {

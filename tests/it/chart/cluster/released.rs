@@ -21,7 +21,9 @@ pub(super) fn an_upgrade_keeps_options_and_authorities(cluster: &Cluster) -> Res
             let authorities = kept()?;
             let options = data("configmaps/causeway-config")?;
             let before = workloads(cluster)?;
-            api.helm(&["upgrade", "causeway", CHART, way]).with_context(|| format!("{} {way}", chart.display()))?;
+            let notes =
+                api.helm(&["upgrade", "causeway", CHART, way]).with_context(|| format!("{} {way}", chart.display()))?;
+            ensure!(notes.contains("It has the defaults of") && !notes.contains("until you delete them"), "{notes}");
             ensure!(kept()? == authorities, "{way}: running pods and other clusters would refuse the new pods");
             let now = data("configmaps/causeway-config")?;
             let options = options.as_object().context("the release's chart sets options")?;
@@ -87,6 +89,7 @@ pub(super) fn defaults_stay_until_they_are_moved(cluster: &Cluster) -> Result<()
     ensure!(defaults()? == "0.2.0");
     let admin = Administrator::new([("east", cluster.api)])?;
     let listed = admin.causeway("defaults --context east")?;
+    ensure!(listed.contains("causeway upgrade --context east -n kube-system --set"), "{listed}");
     ensure!(listed.contains("l7Proxy: Envoy runs") && !listed.contains("store.members"), "{listed}");
     admin
         .causeway("upgrade --context east --set=defaultsOf=0.4.0,encryption.enabled=true,encryption.type=wireguard")?;

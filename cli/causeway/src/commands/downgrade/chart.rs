@@ -79,20 +79,19 @@ impl Plan {
     }
 
     fn steps_without_helm(&self, cluster: &Cluster) -> String {
-        let Cluster { context, namespace, .. } = cluster;
+        let flags = cluster.flags();
         let mut text = "Helm has no release of what runs here, so nothing is changed. Apply this chart with ALL of these values:\n"
             .to_owned();
         for (path, value) in values::by_path(&self.values) {
             text += &format!("  --set {path}={}\n", visible(&as_argument(value)));
         }
         let target = self.target;
-        text += &format!(
-            "When `causeway status --context {context} -n {namespace} --wait` has ended, apply the chart of {target} with the same.\n"
-        );
+        text +=
+            &format!("When `causeway status {flags} --wait` has ended, apply the chart of {target} with the same.\n");
         if target == Defaults::V0_2 {
             text += &format!(
                 "Unless you have an etcd, that one also needs store.nodeName and store.address: the NODE and the IP that\n\
-                 `kubectl --context {context} -n {namespace} get pods -l k8s-app=causeway-store -o wide` shows then.\n"
+                 `kubectl {flags} get pods -l k8s-app=causeway-store -o wide` shows then.\n"
             );
         }
         text

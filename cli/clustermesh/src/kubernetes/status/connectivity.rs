@@ -87,7 +87,7 @@ impl Connectivity {
     }
 
     /// The summary of the agents, with that of the mirrors.
-    pub(super) fn text(&self, mirrors: Option<&Self>, context: &str) -> String {
+    pub(super) fn text(&self, mirrors: Option<&Self>, cluster_flags: &str) -> String {
         let heads = [self.head("nodes"), mirrors.and_then(|mirrors| mirrors.head("KVStoreMesh replicas"))];
         let mut lines: Vec<String> = heads.into_iter().flatten().collect();
         lines.push(
@@ -108,7 +108,7 @@ impl Connectivity {
                 lines.push(visible(&format!("  ❌ {pod} is not connected to cluster {name}: {}", errors.join("; "))));
             }
             lines.push(format!(
-                "     💡 `causeway clustermesh troubleshoot --context {context}` shows where a connection fails"
+                "     💡 `causeway clustermesh troubleshoot {cluster_flags}` shows where a connection fails"
             ));
         }
         lines.join("\n") + "\n"
@@ -175,9 +175,9 @@ mod tests {
   ❌ b is not connected to cluster west: refused
   ❌ c is not connected to cluster west: it is not configured there yet
   ❌ d is not connected to cluster west: no answer
-     💡 `causeway clustermesh troubleshoot --context east` shows where a connection fails
+     💡 `causeway clustermesh troubleshoot --context east -n mesh` shows where a connection fails
 ";
-        assert_eq!(agents.text(Some(&mirrors), "east"), text);
+        assert_eq!(agents.text(Some(&mirrors), "--context east -n mesh"), text);
         assert_eq!(Connectivity::of_mirrors(&expected, vec![answer("alone", None)]).not_ready, 1);
     }
 }
