@@ -1,6 +1,6 @@
 //! Clocks that jump.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
 
@@ -23,6 +23,7 @@ pub(crate) fn jumped(run: &mut Run) -> Result<()> {
     let clock = Clock::start(&mut run.demo.mesh, &[CLUSTER])?;
     run.evidence(format!("operator and agents of {CLUSTER} use a scaled clock"));
     clock.set(&format!("scale={SCALE}"))?;
+    let scaled_since = Instant::now();
     std::thread::sleep(SETTLES / 2);
     let (keys, leases) = (consistency::keys(&run.demo)?, leases(run)?);
     for (what, words, off) in [
@@ -34,8 +35,9 @@ pub(crate) fn jumped(run: &mut Run) -> Result<()> {
         clock.set(&format!("scale={SCALE} {words}"))?;
         std::thread::sleep(SETTLES);
         let shown = off_by(run)?;
-        // Scaled time has made it go ahead by some minutes besides.
-        ensure!((off..off + HOUR).contains(&shown), "the heartbeat is off by {shown} s, not {off} s or a little more");
+        let gained_by_scale = i64::try_from((scaled_since.elapsed() * (SCALE - 1)).as_secs())?;
+        let expected = off + gained_by_scale;
+        ensure!((shown - expected).abs() < HOUR / 2, "the heartbeat is off by {shown} s, not about {expected} s");
         run.evidence(format!("the heartbeat is off by {shown} s"));
         let now = consistency::keys(&run.demo)?;
         let lost: Vec<_> = keys.difference(&now).take(3).collect();
