@@ -149,8 +149,8 @@ pub(super) fn verdicts_follow_the_defaults_of_the_agents(mesh: &mut Mesh) -> Res
         json!([{"toPorts": [{"ports": [{"port": "80", "protocol": "TCP"}], "rules": wrong_secret}]}]);
     apply(mesh, POLICIES, policy)?;
     let is_valid = |mesh: &Mesh| {
-        let mut policy = api(mesh).get(&format!("{POLICIES}/tolerated"))?;
-        Ok(policy["status"]["conditions"][0]["status"].take())
+        let policy = api(mesh).get(&format!("{POLICIES}/tolerated"))?;
+        Ok(policy["status"]["conditions"][0]["status"].clone())
     };
     shows("False", || is_valid(mesh))?;
 
