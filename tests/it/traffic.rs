@@ -155,6 +155,7 @@ fn envoy_applies_http_rules_and_changes_nothing_else() {
         .step("own ports", http::ways::nobody_reaches_a_listener)
         .in_both_families("between pods", http::ways::between_pods)
         .in_both_families("reused ports", http::ways::ports_are_used_again)
+        .in_both_families("ports from before the rule", http::ways::ports_from_before_the_rule_are_used_again)
         .run();
 }
 

@@ -44,7 +44,7 @@ pub struct Flow {
     pub state: u8,
     /// This packet is reported to monitors at medium aggregation.
     pub report: bool,
-    /// The cached verdict on an earlier packet is still valid.
+    /// The cached verdict on an earlier packet of the opening side is still valid. Always false for a reply that leaves a pod.
     pub decided: bool,
 }
 
@@ -105,13 +105,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Ver
             packet.decision.tracked |= if ingress { Tracked::IN } else { Tracked::OUT };
             let report = touch(skb, entry, packet, false, false, now);
             // The ICMP type is not part of the tuple, but policy compares it: every such packet needs its own verdict.
-            // SAFETY: as in `live`.
-            let decided = packet.proto != F::ICMP
-                && unsafe {
-                    (*entry).verdict_revision == verdict.revision
-                        && (*entry).verdict_set == verdict.set
-                        && (*entry).verdict_remote == verdict.remote
-                };
+            let decided = packet.proto != F::ICMP && has_verdict(entry, verdict);
             return Flow { state: FlowState::ESTABLISHED, report, decided };
         }
     }
@@ -130,11 +124,20 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Ver
                 let is_other =
                     packet.proto == TCP && packet.reply_flags & CtFlags::PROXY != 0 && !proxy::is_sender(skb);
                 let report = !is_other && touch(skb, entry, packet, true, false, now);
-                return Flow { state: FlowState::REPLY, report, decided: false };
+                return Flow { state: FlowState::REPLY, report, decided: ingress && has_verdict(entry, verdict) };
             }
         }
     }
     Flow { state: FlowState::NEW, report: true, decided: false }
+}
+
+#[inline(always)]
+fn has_verdict(entry: *mut CtEntry, verdict: &Verdict) -> bool {
+    // SAFETY: as in `live`.
+    let entry = unsafe { &*entry };
+    entry.verdict_revision == verdict.revision
+        && entry.verdict_set == verdict.set
+        && entry.verdict_remote == verdict.remote
 }
 
 /// Such a packet is no reply, even if its backend has opened a flow with the same tuple: by an answer that came too late, for

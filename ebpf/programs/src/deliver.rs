@@ -2,7 +2,7 @@
 
 use crate::{
     bandwidth,
-    ct::{self, Hop, Seed, Verdict},
+    ct::{self, Flow, Hop, Seed, Verdict},
     endpoint::Row,
     event::{self, TraceContext},
     exit,
@@ -53,10 +53,7 @@ pub fn admit<F: Parse + Rewrite>(
     trace.state = flow.state;
     // Netfilter must see each packet once. It would give the second sight of a translated flow another port.
     let is_tracked = !is_from_stack;
-    if (flow.is_new() || packet.reply_flags & CtFlags::PROXY != 0 || (flow.is_forward() && packet.proto != TCP))
-        && proxy::may_await(packet)
-        && proxy::awaits(skb, packet)
-    {
+    if may_be_for_proxy(packet, &flow, &verdict) && proxy::may_await(packet) && proxy::awaits(skb, packet) {
         rewrite::flush(skb, packet)?;
         trace.state = if packet.proto == TCP { FlowState::REPLY } else { flow.state };
         event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
@@ -94,6 +91,19 @@ pub fn admit<F: Parse + Rewrite>(
     }
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     Ok(flow.report)
+}
+
+/// Whether a proxy's own flow may have the tuple of what conntrack has found.
+#[inline(always)]
+fn may_be_for_proxy<F: Parse>(packet: &Packet<F>, flow: &Flow, verdict: &Verdict) -> bool {
+    if flow.is_new() || packet.reply_flags & CtFlags::PROXY != 0 {
+        return true;
+    }
+    if flow.is_forward() {
+        return packet.proto != TCP;
+    }
+    // The pod may have opened this flow before its port got a proxy, whose node chooses ports without knowing of it.
+    !flow.decided && policy::redirects(verdict.set, verdict.remote, true, packet.proto, packet.sport)
 }
 
 /// From an ingress hook into the pod.

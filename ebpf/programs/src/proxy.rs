@@ -9,8 +9,8 @@
 //! The proxies' sockets have a [`Mark`], which only a privileged process can set. So no other process receives their packets
 //! while they are down. The mark also tells a client's connection from the proxy's own, which may have the same tuple.
 //!
-//! Ingress through Envoy has no conntrack entry. So a socket is looked for only where conntrack has found nothing or a proxy's
-//! flow, and other traffic pays for no lookup.
+//! Ingress through Envoy has no conntrack entry. So a socket is looked for only where conntrack has found nothing, or a flow that
+//! policy gives to a proxy. Other traffic pays for no lookup.
 
 use crate::{
     family::Family,

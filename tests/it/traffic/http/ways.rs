@@ -104,7 +104,7 @@ pub(super) fn connect_from(client: &Peer, port: u16, to: SocketAddr) -> Result<C
 
 /// Envoy connects with the client's address, so it may take the client's very port; and it may have closed first.
 pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    let Cluster { client, near, far, nodes, .. } = cluster;
+    let Cluster { client, near, far, .. } = cluster;
     let _servers = [serve(near, "near")?, serve(far, "far")?];
     for (at, (label, direction)) in [("app=client", "egress"), ("tier=web", "ingress")].into_iter().enumerate() {
         let _policy = Policy::new(cluster, &[spec(label, direction, &[paths("/public.*")])])?;
@@ -116,20 +116,48 @@ pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> 
                 expect(&mut connection, "GET /public\nconnection: close", 200)?;
                 ensure!(connection.0.read(&mut [0])? == 0, "Envoy does not close");
             }
-            let set_range = |range: &str| {
-                nodes.iter().try_for_each(|node| {
-                    node.run(&format!("sysctl -qw net.ipv4.ip_local_port_range='{range}'")).map(drop)
-                })
-            };
-            set_range(&format!("{0} {0}", port + 1))?;
-            let same = connect_from(client, port + 1, to)
-                .and_then(|mut connection| works(&mut connection, "/public", Some(client), ipv6));
-            set_range("32768 60999")
-                .and(same)
+            let same = || works(&mut connect_from(client, port + 1, to)?, "/public", Some(client), ipv6);
+            with_envoys_port(cluster, port + 1, same)
                 .with_context(|| format!("{direction} with the client's port, to {to}"))?;
         }
     }
     Ok(())
+}
+
+/// Regression: the server's answers to Envoy went to the pod, if that had used Envoy's port before it got the rule.
+pub(crate) fn ports_from_before_the_rule_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, near, far, nodes, .. } = cluster;
+    let _servers = [serve(near, "near")?, serve(far, "far")?, serve(&nodes[0], "node")?];
+    let servers = [near, far, &nodes[0]].map(|server| server.at(ipv6, PORT));
+    let (closed_port, idle_port) = (25_100, 25_101);
+    let mut idle = Vec::new();
+    for to in servers {
+        expect(&mut connect_from(client, closed_port, to)?, "GET /admin", 200)?;
+        let mut connection = connect_from(client, idle_port, to)?;
+        expect(&mut connection, "GET /admin", 200)?;
+        idle.push(connection);
+    }
+
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[paths("/public.*")])])?;
+    for to in servers {
+        until(client, to, "GET /admin", 403)?;
+        for port in [closed_port, idle_port] {
+            let request = || works(&mut Client::connect(&client.netns, to)?, "/public", Some(client), ipv6);
+            with_envoys_port(cluster, port, request).with_context(|| format!("from port {port} to {to}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Leaves the nodes only this port for their connections while `check` runs.
+fn with_envoys_port(cluster: &Cluster, port: u16, check: impl FnOnce() -> Result<()>) -> Result<()> {
+    let set_range = |range: &str| {
+        let command = format!("sysctl -qw net.ipv4.ip_local_port_range='{range}'");
+        cluster.nodes.iter().try_for_each(|node| node.run(&command).map(drop))
+    };
+    set_range(&format!("{port} {port}"))?;
+    let result = check();
+    set_range("32768 60999").and(result)
 }
 
 pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
