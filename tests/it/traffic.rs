@@ -105,6 +105,7 @@ fn a_node_needs_neither_kube_proxy_nor_iptables() {
         .in_both_families("further addresses and the health port", outside::further_addresses)
         .in_both_families("HTTP rules behind Services", http::ways::through_services)
         .in_both_families("HTTP rules to the outside", http::ways::to_the_outside)
+        .step_mut("old ports and a narrow link", http::old_ports::learn_the_path_mtu)
         .step("a new device", node::new_device)
         .step_mut("the defaults of 0.2.0", defaults::those_of_0_2_keep_its_ways)
         .destructive_step("restarts", node::restarts)
@@ -155,7 +156,7 @@ fn envoy_applies_http_rules_and_changes_nothing_else() {
         .step("own ports", http::ways::nobody_reaches_a_listener)
         .in_both_families("between pods", http::ways::between_pods)
         .in_both_families("reused ports", http::ways::ports_are_used_again)
-        .in_both_families("ports from before the rule", http::ways::ports_from_before_the_rule_are_used_again)
+        .in_both_families("ports from before the rule", http::old_ports::are_used_again)
         .run();
 }
 
@@ -179,6 +180,7 @@ fn envoy_serves_ingresses_and_configurations() {
         .in_both_families("policy", ingress::ways::policy_sees_two_hops)
         .in_both_families("the ingress address", ingress::ways::nothing_else_is_reached_at_the_ingress_address)
         .in_both_families("balancing by request", ingress::balancing::keeps_the_source_and_its_policy)
+        .in_both_families("ports from before the rule", http::old_ports::are_used_again_at_backends)
         .step("hosts and paths", ingress::routes::hosts_and_paths)
         .step("shared", ingress::routes::shared_ones_add_up_and_a_mistake_stays_with_its_own)
         .step("TLS", ingress::tls::is_ended_or_passed_on)

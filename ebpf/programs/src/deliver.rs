@@ -53,7 +53,7 @@ pub fn admit<F: Parse + Rewrite>(
     trace.state = flow.state;
     // Netfilter must see each packet once. It would give the second sight of a translated flow another port.
     let is_tracked = !is_from_stack;
-    if may_be_for_proxy(packet, &flow, &verdict) && proxy::may_await(packet) && proxy::awaits(skb, packet) {
+    if may_be_for_proxy(skb, packet, &flow, &verdict) && proxy::may_await(packet) && proxy::awaits(skb, packet) {
         rewrite::flush(skb, packet)?;
         trace.state = if packet.proto == TCP { FlowState::REPLY } else { flow.state };
         event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
@@ -95,15 +95,19 @@ pub fn admit<F: Parse + Rewrite>(
 
 /// Whether a proxy's own flow may have the tuple of what conntrack has found.
 #[inline(always)]
-fn may_be_for_proxy<F: Parse>(packet: &Packet<F>, flow: &Flow, verdict: &Verdict) -> bool {
-    if flow.is_new() || packet.reply_flags & CtFlags::PROXY != 0 {
+fn may_be_for_proxy<F: Parse>(skb: Skb, packet: &Packet<F>, flow: &Flow, verdict: &Verdict) -> bool {
+    // Policy cannot tell by a router's ICMP error whether the flow that it quotes has a proxy.
+    if flow.is_new() || flow.state == FlowState::RELATED || packet.reply_flags & CtFlags::PROXY != 0 {
         return true;
     }
     if flow.is_forward() {
         return packet.proto != TCP;
     }
     // The pod may have opened this flow before its port got a proxy, whose node chooses ports without knowing of it.
-    !flow.decided && policy::redirects(verdict.set, verdict.remote, true, packet.proto, packet.sport)
+    // A listener resets such a flow, and that is meant for the pod.
+    !flow.decided
+        && !proxy::is_from_egress_listener(skb)
+        && policy::redirects(verdict.set, verdict.remote, true, packet.proto, packet.sport)
 }
 
 /// From an ingress hook into the pod.

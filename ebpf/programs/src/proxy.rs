@@ -10,7 +10,7 @@
 //! while they are down. The mark also tells a client's connection from the proxy's own, which may have the same tuple.
 //!
 //! Ingress through Envoy has no conntrack entry. So a socket is looked for only where conntrack has found nothing, or a flow that
-//! policy gives to a proxy. Other traffic pays for no lookup.
+//! policy gives to a proxy, and for ICMP errors. Other traffic pays for no lookup.
 
 use crate::{
     family::Family,
@@ -52,6 +52,12 @@ pub fn answers(skb: Skb) -> bool {
     mark.is_of_proxy() && !mark.is(Mark::PROXY)
 }
 
+/// Whether a listener that takes pods' own connections sent this packet.
+#[inline(always)]
+pub fn is_from_egress_listener(skb: Skb) -> bool {
+    Mark(skb.mark()).is(Mark::listener(true, 0))
+}
+
 /// Whether Envoy passes this packet on to a pod, whose policy it has applied.
 #[inline(always)]
 pub fn has_admitted(skb: Skb) -> bool {
@@ -84,7 +90,7 @@ fn has_socket<F: Family>(skb: Skb, packet: &mut Packet<F>) -> bool {
     let (sender, is_error) = (Mark(skb.mark()), packet.icmp == Icmp::Error);
     // A listener's client is the pod itself if the pod has such a flow, and otherwise the listener of a CiliumEnvoyConfig.
     let answers_pod =
-        sender.is(Mark::listener(true, 0)) && (ENVOY_CONFIG.load() == 0 || packet.reply_flags & CtFlags::PROXY != 0);
+        is_from_egress_listener(skb) && (ENVOY_CONFIG.load() == 0 || packet.reply_flags & CtFlags::PROXY != 0);
     !sender.is(Mark::PROXY)
         && !answers_pod
         && Socket::connected(skb, packet, |mark| is_error || mark.is(Mark::PROXY)).is_some()
@@ -183,9 +189,9 @@ impl Socket {
         let is_ours = unsafe {
             let full = bpf_sk_fullsock(self.0);
             // A socket in the handshake or in TIME_WAIT shows no mark. It must not get a SYN: the stack would hand that
-            // to whoever listens at the packet's own port.
+            // to whoever listens at the packet's own port. It has no use for an ICMP error, which may be for a pod's later flow.
             if full.is_null() {
-                !packet.is_syn()
+                !packet.is_syn() && packet.icmp != Icmp::Error
             } else {
                 let mark = Mark(read_volatile(&raw const (*full).mark));
                 mark.is_of_proxy() && is_wanted(mark)

@@ -1,5 +1,6 @@
 //! Rules for HTTP and TLS, with a real Envoy.
 
+pub(super) mod old_ports;
 pub(super) mod outages;
 pub(super) mod protocols;
 pub(super) mod random;

@@ -8,16 +8,17 @@ use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
 use testbed::http::{Client, PORT, Server};
 
+use super::old_ports::with_envoys_port;
 use super::{Cluster, Peer, Policy, allow, allow_at, expect, from, serve, spec, until};
 use crate::traffic::drops::Reason;
 use crate::traffic::peer::ANSWER;
 
-fn paths(pattern: &str) -> Value {
+pub(super) fn paths(pattern: &str) -> Value {
     allow(&json!([{"path": pattern}]))
 }
 
 /// Large enough for many segments of full size.
-fn works(client: &mut Client, path: &str, seen_as: Option<&Peer>, ipv6: bool) -> Result<()> {
+pub(super) fn works(client: &mut Client, path: &str, seen_as: Option<&Peer>, ipv6: bool) -> Result<()> {
     let answer = expect(client, &format!("GET {path}"), 200)?;
     let seen = answer.ends().map(|(_, address)| address);
     ensure!(seen_as.is_none_or(|peer| seen == Some(peer.ip(ipv6))), "the server sees {seen:?}");
@@ -122,42 +123,6 @@ pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> 
         }
     }
     Ok(())
-}
-
-/// Regression: the server's answers to Envoy went to the pod, if that had used Envoy's port before it got the rule.
-pub(crate) fn ports_from_before_the_rule_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    let Cluster { client, near, far, nodes, .. } = cluster;
-    let _servers = [serve(near, "near")?, serve(far, "far")?, serve(&nodes[0], "node")?];
-    let servers = [near, far, &nodes[0]].map(|server| server.at(ipv6, PORT));
-    let (closed_port, idle_port) = (25_100, 25_101);
-    let mut idle = Vec::new();
-    for to in servers {
-        expect(&mut connect_from(client, closed_port, to)?, "GET /admin", 200)?;
-        let mut connection = connect_from(client, idle_port, to)?;
-        expect(&mut connection, "GET /admin", 200)?;
-        idle.push(connection);
-    }
-
-    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[paths("/public.*")])])?;
-    for to in servers {
-        until(client, to, "GET /admin", 403)?;
-        for port in [closed_port, idle_port] {
-            let request = || works(&mut Client::connect(&client.netns, to)?, "/public", Some(client), ipv6);
-            with_envoys_port(cluster, port, request).with_context(|| format!("from port {port} to {to}"))?;
-        }
-    }
-    Ok(())
-}
-
-/// Leaves the nodes only this port for their connections while `check` runs.
-fn with_envoys_port(cluster: &Cluster, port: u16, check: impl FnOnce() -> Result<()>) -> Result<()> {
-    let set_range = |range: &str| {
-        let command = format!("sysctl -qw net.ipv4.ip_local_port_range='{range}'");
-        cluster.nodes.iter().try_for_each(|node| node.run(&command).map(drop))
-    };
-    set_range(&format!("{port} {port}"))?;
-    let result = check();
-    set_range("32768 60999").and(result)
 }
 
 pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
