@@ -154,6 +154,7 @@ fn envoy_applies_http_rules_and_changes_nothing_else() {
         .step("gRPC", http::protocols::grpc_streams)
         .step("TLS", http::tls::is_named_ended_and_begun)
         .step("own ports", http::ways::nobody_reaches_a_listener)
+        .step("clients that have gone", http::ways::the_servers_connection_ends_with_the_clients)
         .in_both_families("between pods", http::ways::between_pods)
         .in_both_families("reused ports", http::ways::ports_are_used_again)
         .in_both_families("ports from before the rule", http::old_ports::are_used_again)

@@ -34,8 +34,8 @@ pub(super) fn no_limits() -> Value {
 }
 
 fn cluster(mut http: Value) -> Value {
-    // Client and server decide how long a connection lives, and how many there are.
-    http["common_http_protocol_options"] = json!({"idle_timeout": "0s"});
+    // Envoy does not close a pool when its client has gone (envoyproxy/envoy#37617), so only this ends the server's connection.
+    http["common_http_protocol_options"] = json!({"idle_timeout": "4s"});
     json!({
         "type": "ORIGINAL_DST",
         "lb_policy": "CLUSTER_PROVIDED",

@@ -6,7 +6,9 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use socket2::{Domain, Socket, Type};
+use testbed::demo::SETTLE;
 use testbed::http::{Client, PORT, Server};
+use testbed::wait_until;
 
 use super::old_ports::with_envoys_port;
 use super::{Cluster, Peer, Policy, allow, allow_at, expect, from, serve, spec, until};
@@ -144,4 +146,22 @@ pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
     let others = allow_at(port, &json!({"rules": {"http": [{"path": "/other"}]}}));
     policy.change(&[spec("app=near", "ingress", &[paths("/public"), others])])?;
     expect(&mut until(client, near.at(false, port), "GET /other", 200)?, "GET /public", 403).map(drop)
+}
+
+/// Regression: Envoy kept each of them until the server closed it, and ran out of files.
+pub(crate) fn the_servers_connection_ends_with_the_clients(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, near, .. } = cluster;
+    let (_server, to) = (serve(near, "near")?, near.at(false, PORT));
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[paths("/public.*")])])?;
+    let mut staying = until(client, to, "GET /admin", 403)?;
+    expect(&mut staying, "GET /public", 200)?;
+    for _ in 0..3 {
+        expect(&mut Client::connect(&client.netns, to)?, "GET /public", 200)?;
+    }
+    wait_until("the server has no connection", SETTLE, || {
+        let open = near.run(&format!("ss -Htn state established sport {PORT}"))?;
+        ensure!(open.trim().is_empty(), "{open}");
+        Ok(())
+    })?;
+    expect(&mut staying, "GET /public", 200).map(drop)
 }
