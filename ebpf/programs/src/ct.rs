@@ -89,8 +89,11 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Ver
     let ingress = hop == Hop::Ingress;
     let is_request = |packet: &Packet<F>| hop == Hop::EgressAfterServices && is_datagram_to_service(packet);
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
-    if packet.icmp == Icmp::Error && related(packet, ingress, !ingress || !ebpf_abi::forwards(verdict.remote), now) {
-        return Flow { state: FlowState::RELATED, report: true, decided: false };
+    if packet.icmp == Icmp::Error {
+        let relation = related(packet, ingress, !ingress || !ebpf_abi::forwards(verdict.remote), verdict, now);
+        if relation != Relation::None {
+            return Flow { state: FlowState::RELATED, report: true, decided: ingress && relation == Relation::Decided };
+        }
     }
     // Servers usually have the lower port. The right guess saves a reply one lookup.
     let mut replied = None;
@@ -147,21 +150,42 @@ pub fn is_datagram_to_service<F: FamilyMaps>(packet: &Packet<F>) -> bool {
     packet.rev_nat != 0 && packet.proto == UDP
 }
 
-/// Whether this endpoint has the flow that an ICMP error is about. `by_pod`: no router reports it.
+/// What an endpoint has of the flow that an ICMP error is about.
+#[derive(Clone, Copy, PartialEq)]
+#[repr(u32)]
+enum Relation {
+    None,
+    Known,
+    /// It has accepted the flow, or opened it with a verdict of the present policy.
+    Decided,
+}
+
+/// `by_pod`: no router reports it. The remote identity of `verdict` is the reporter's, so it is not compared.
 #[inline(never)]
-fn related<F: FamilyMaps>(packet: &mut Packet<F>, ingress: bool, by_pod: bool, now: u32) -> bool {
+fn related<F: FamilyMaps>(
+    packet: &mut Packet<F>,
+    ingress: bool,
+    by_pod: bool,
+    verdict: &Verdict,
+    now: u32,
+) -> Relation {
     // A pod may report only on packets sent to it. With other flows it could bypass policy.
     if by_pod && !F::equal(packet.flow.saddr, packet.saddr()) {
-        return false;
+        return Relation::None;
     }
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
     packet.key = packet.flow.reversed(reverse);
     if let Some(entry) = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now)) {
         note_reply(packet, entry);
-        return true;
+        // SAFETY: as in `live`.
+        let entry = unsafe { &*entry };
+        let is_current = entry.verdict_revision == verdict.revision && entry.verdict_set == verdict.set;
+        return if is_current { Relation::Decided } else { Relation::Known };
     }
     (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
-    F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now))
+    let is_known = F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now));
+    // A proxy has no part in a flow that an endpoint has accepted.
+    if is_known { Relation::Decided } else { Relation::None }
 }
 
 /// Whether a packet that has come through the host's stack is a local pod's answer to a flow that it has accepted.

@@ -96,12 +96,15 @@ pub fn admit<F: Parse + Rewrite>(
 /// Whether a proxy's own flow may have the tuple of what conntrack has found.
 #[inline(always)]
 fn may_be_for_proxy<F: Parse>(skb: Skb, packet: &Packet<F>, flow: &Flow, verdict: &Verdict) -> bool {
-    // Policy cannot tell by a router's ICMP error whether the flow that it quotes has a proxy.
-    if flow.is_new() || flow.state == FlowState::RELATED || packet.reply_flags & CtFlags::PROXY != 0 {
+    if flow.is_new() || packet.reply_flags & CtFlags::PROXY != 0 {
         return true;
     }
     if flow.is_forward() {
         return packet.proto != TCP;
+    }
+    // The error answers a packet that has just left. If the pod has sent that past the proxies, its flow has a verdict.
+    if flow.state == FlowState::RELATED {
+        return !flow.decided;
     }
     // The pod may have opened this flow before its port got a proxy, whose node chooses ports without knowing of it.
     // A listener resets such a flow, and that is meant for the pod.

@@ -10,7 +10,7 @@
 //! while they are down. The mark also tells a client's connection from the proxy's own, which may have the same tuple.
 //!
 //! Ingress through Envoy has no conntrack entry. So a socket is looked for only where conntrack has found nothing, or a flow that
-//! policy gives to a proxy, and for ICMP errors. Other traffic pays for no lookup.
+//! policy may have given to a proxy. Other traffic pays for no lookup.
 
 use crate::{
     family::Family,
@@ -189,9 +189,9 @@ impl Socket {
         let is_ours = unsafe {
             let full = bpf_sk_fullsock(self.0);
             // A socket in the handshake or in TIME_WAIT shows no mark. It must not get a SYN: the stack would hand that
-            // to whoever listens at the packet's own port. It has no use for an ICMP error, which may be for a pod's later flow.
+            // to whoever listens at the packet's own port.
             if full.is_null() {
-                !packet.is_syn() && packet.icmp != Icmp::Error
+                !packet.is_syn()
             } else {
                 let mark = Mark(read_volatile(&raw const (*full).mark));
                 mark.is_of_proxy() && is_wanted(mark)
