@@ -10,6 +10,7 @@ use crate::{
     fault::{Fault, fault},
     generations,
     globals::{CT_ANY, CT_CLOSE, CT_REPORT, CT_SERVICE_ANY, CT_SERVICE_TCP, CT_SYN, CT_TCP},
+    ipcache,
     maps::{CONFIG, CT_SCRATCH},
     packet::{FIN, Icmp, Packet, RST, SYN, TCP, UDP},
     proxy,
@@ -156,11 +157,11 @@ pub fn is_datagram_to_service<F: FamilyMaps>(packet: &Packet<F>) -> bool {
 enum Relation {
     None,
     Known,
-    /// It has accepted the flow, or opened it with a verdict of the present policy.
+    /// The present policy has let the flow pass, without a proxy.
     Decided,
 }
 
-/// `by_pod`: no router reports it. The remote identity of `verdict` is the reporter's, so it is not compared.
+/// `by_pod`: no router reports it. The remote identity of `verdict` is the reporter's, and not that of the flow's other end.
 #[inline(never)]
 fn related<F: FamilyMaps>(
     packet: &mut Packet<F>,
@@ -174,18 +175,20 @@ fn related<F: FamilyMaps>(
         return Relation::None;
     }
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
+    let verdict = Verdict { remote: ipcache::resolve::<F>(&packet.flow.saddr).identity, ..*verdict };
     packet.key = packet.flow.reversed(reverse);
-    if let Some(entry) = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now)) {
+    let mut found = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now));
+    if let Some(entry) = found {
         note_reply(packet, entry);
-        // SAFETY: as in `live`.
-        let entry = unsafe { &*entry };
-        let is_current = entry.verdict_revision == verdict.revision && entry.verdict_set == verdict.set;
-        return if is_current { Relation::Decided } else { Relation::Known };
+    } else {
+        (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
+        found = F::ct().get_ptr_mut(&packet.flow).filter(|entry| live(*entry, now));
     }
-    (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
-    let is_known = F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now));
-    // A proxy has no part in a flow that an endpoint has accepted.
-    if is_known { Relation::Decided } else { Relation::None }
+    match found {
+        Some(entry) if has_verdict(entry, &verdict) => Relation::Decided,
+        Some(_) => Relation::Known,
+        None => Relation::None,
+    }
 }
 
 /// Whether a packet that has come through the host's stack is a local pod's answer to a flow that it has accepted.

@@ -6,6 +6,7 @@ use std::net::SocketAddr;
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::demo::SETTLE;
+use testbed::dns::{self, Transport};
 use testbed::http::{Client, PORT};
 use testbed::wait_until;
 
@@ -59,7 +60,11 @@ pub(crate) fn learn_the_path_mtu(cluster: &mut Cluster) -> Result<()> {
     let server = Peer::start("narrow", &netns, ["198.51.100.9".parse()?, "fd18:9::9".parse()?])?;
     let _server = serve(&server, "narrow")?;
     put_behind_a_narrow_link(cluster, &server)?;
-    let result = crate::traffic::both_families(|ipv6| upload_from_old_ports(cluster, server.at(ipv6, PORT)));
+    let result = crate::traffic::both_families(|ipv6| {
+        upload_from_old_ports(cluster, server.at(ipv6, PORT))?;
+        upload_when_the_server_gets_another_identity(cluster, server.at(ipv6, PORT))?;
+        download_to_an_old_port(cluster, &server, ipv6)
+    });
     cluster.nodes[0].run("ip route del 198.51.100.0/24; ip route del fd18:9::/64")?;
     cluster.outside.run("ip link del narrow; sysctl -qw net.ipv4.ip_forward=0 net.ipv6.conf.all.forwarding=0")?;
     result
@@ -87,12 +92,6 @@ fn put_behind_a_narrow_link(cluster: &Cluster, server: &Peer) -> Result<()> {
 fn upload_from_old_ports(cluster: &Cluster, to: SocketAddr) -> Result<()> {
     let Cluster { client, nodes, .. } = cluster;
     let (pods_port, envoys_port) = (25_110, 25_111);
-    let upload = |mut connection: Client| {
-        for sender in [client, &nodes[0]] {
-            sender.run("ip route flush cache; ip -6 route flush cache")?;
-        }
-        expect(&mut connection, &format!("GET /public\nfiller: {}", "x".repeat(6000)), 200).map(drop)
-    };
     until(client, to, "GET /admin", 200)?;
     expect(&mut connect_from(client, pods_port, to)?, "GET /admin", 200)?;
 
@@ -100,7 +99,8 @@ fn upload_from_old_ports(cluster: &Cluster, to: SocketAddr) -> Result<()> {
     element["toEntities"] = json!(["world"]);
     let policy = Policy::new(cluster, &[spec("app=client", "egress", &[element])])?;
     let connection = until(client, to, "GET /admin", 403)?;
-    with_envoys_port(cluster, pods_port, || upload(connection)).context("Envoy's upload from the pod's old port")?;
+    with_envoys_port(cluster, pods_port, || upload(cluster, connection))
+        .context("Envoy's upload from the pod's old port")?;
 
     // Envoy closes first when its client gives up, and so leaves a socket in TIME_WAIT.
     let has_socket = |state: &str| {
@@ -121,7 +121,59 @@ fn upload_from_old_ports(cluster: &Cluster, to: SocketAddr) -> Result<()> {
     drop(impatient);
     has_socket("time-wait")?;
     drop(policy);
-    upload(connect_from(client, envoys_port, to)?).context("the pod's upload from Envoy's old port")
+    upload(cluster, connect_from(client, envoys_port, to)?).context("the pod's upload from Envoy's old port")
+}
+
+/// A further address of a name changes no policy.
+fn upload_when_the_server_gets_another_identity(cluster: &Cluster, to: SocketAddr) -> Result<()> {
+    let Cluster { client, outside, .. } = cluster;
+    let (port, ipv6) = (25_112, to.is_ipv6());
+    let zone = [("first.test".to_owned(), outside.ip(ipv6)), ("second.test".to_owned(), to.ip())];
+    let _names = dns::Server::start(&outside.netns, &[outside.ip(false)], zone.into())?;
+    let resolve = |name| {
+        dns::ask(&client.netns, outside.at(false, 53), Transport::Udp, &dns::query(1, name, ipv6), SETTLE).map(drop)
+    };
+    let mut by_name = paths("/public.*");
+    by_name["toFQDNs"] = json!([{"matchPattern": "*.test"}]);
+    let names = json!({"toEntities": ["world"], "toPorts": dns::ports_with_rule("*")});
+    let _policy =
+        Policy::new(cluster, &[spec("app=client", "egress", &[by_name, names, json!({"toEntities": ["world"]})])])?;
+    wait_until("the first name has its rule", SETTLE, || {
+        resolve("first.test")?;
+        ensure!(cluster.causeway("bpf policy list")?.contains(&format!("{PORT}/TCP")));
+        Ok(())
+    })?;
+    expect(&mut connect_from(client, port, to)?, "GET /admin", 200)?;
+    resolve("second.test")?;
+    wait_until("requests go through Envoy", SETTLE, || {
+        ensure!(expect(&mut Client::connect(&client.netns, to)?, "GET /", 200)?.body.contains("x-forwarded-proto"));
+        Ok(())
+    })?;
+    let connection = Client::connect(&client.netns, to)?;
+    with_envoys_port(cluster, port, || upload(cluster, connection)).context("Envoy's upload to a new identity")
+}
+
+/// Under a rule for ingress, Envoy answers with the pod's address.
+fn download_to_an_old_port(cluster: &Cluster, client: &Peer, ipv6: bool) -> Result<()> {
+    let Cluster { near, nodes, outside, .. } = cluster;
+    let (_server, port, to) = (serve(near, "near")?, 25_113, near.at(ipv6, PORT));
+    outside.run(&format!("ip route replace {} via {}", to.ip(), nodes[0].ip(ipv6)))?;
+    let mut old = connect_from(client, port, to)?;
+    expect(&mut old, "GET /admin", 200)?;
+    let _policy = Policy::new(cluster, &[spec("app=near", "ingress", &[paths("/public.*")])])?;
+    until(client, to, "GET /admin", 403)?;
+    ensure!(old.ask("GET /admin").is_err(), "the old connection passes the rule");
+    drop(old);
+    nodes[0].run("ip route flush cache; ip -6 route flush cache")?;
+    expect(&mut connect_from(client, port, to)?, "GET /public/bytes/30000", 200).context("Envoy's answer")?;
+    outside.run(&format!("ip route del {}", to.ip())).map(drop)
+}
+
+fn upload(cluster: &Cluster, mut connection: Client) -> Result<()> {
+    for sender in [&cluster.client, &cluster.nodes[0]] {
+        sender.run("ip route flush cache; ip -6 route flush cache")?;
+    }
+    expect(&mut connection, &format!("GET /public\nfiller: {}", "x".repeat(6000)), 200).map(drop)
 }
 
 /// Leaves the nodes only this port for their connections while `check` runs.
