@@ -157,7 +157,7 @@ pub fn is_datagram_to_service<F: FamilyMaps>(packet: &Packet<F>) -> bool {
 enum Relation {
     None,
     Known,
-    /// The present policy has let the flow pass, without a proxy.
+    /// The flow is its own, and no proxy has taken the tuple since.
     Decided,
 }
 
@@ -177,18 +177,14 @@ fn related<F: FamilyMaps>(
     let (forward, reverse) = if ingress { (CtScope::IN, CtScope::OUT) } else { (CtScope::OUT, CtScope::IN) };
     let verdict = Verdict { remote: ipcache::resolve::<F>(&packet.flow.saddr).identity, ..*verdict };
     packet.key = packet.flow.reversed(reverse);
-    let mut found = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now));
-    if let Some(entry) = found {
+    if let Some(entry) = F::ct().get_ptr_mut(&packet.key).filter(|entry| live(*entry, now)) {
         note_reply(packet, entry);
-    } else {
-        (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
-        found = F::ct().get_ptr_mut(&packet.flow).filter(|entry| live(*entry, now));
+        return if has_verdict(entry, &verdict) { Relation::Decided } else { Relation::Known };
     }
-    match found {
-        Some(entry) if has_verdict(entry, &verdict) => Relation::Decided,
-        Some(_) => Relation::Known,
-        None => Relation::None,
-    }
+    (packet.flow.scope, packet.rev_nat, packet.client_port) = (forward, 0, 0);
+    // An accepted flow loses its entry when a proxy takes the tuple.
+    let is_accepted = F::ct().get_ptr_mut(&packet.flow).is_some_and(|entry| live(entry, now));
+    if is_accepted { Relation::Decided } else { Relation::None }
 }
 
 /// Whether a packet that has come through the host's stack is a local pod's answer to a flow that it has accepted.

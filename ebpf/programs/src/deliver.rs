@@ -71,6 +71,11 @@ pub fn admit<F: Parse + Rewrite>(
     if flow.is_forward() {
         policy::enforce(skb, trace, packet, &flow, CtScope::IN, &verdict)?;
         if packet.redirect != 0 {
+            if packet.is_syn() {
+                // With the entry of a flow from before the rule, the pod would get the ICMP errors for Envoy's answers.
+                F::ct().remove(packet.key(CtScope::IN));
+                generations::note_changed(packet);
+            }
             rewrite::flush(skb, packet)?;
             if packet.continues() {
                 trace.state = FlowState::ESTABLISHED;
