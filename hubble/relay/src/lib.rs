@@ -14,6 +14,7 @@ mod node;
 mod observer;
 mod streams;
 
+use std::net::IpAddr;
 use std::process::ExitCode;
 use std::sync::Arc;
 
@@ -59,9 +60,14 @@ pub async fn start(process: &Process, args: &Args) -> Result<std::net::SocketAdd
     let observer = Arc::new(observer::Observer::new(nodes, args));
     if let Some(address) = args.ui_listen_address.0 {
         let listener = bind(address).await.context("serve the web page: give another --ui-listen-address, or `off`")?;
-        let hosts = if address.ip().is_loopback() { Hosts::Loopback } else { Hosts::Any };
-        let routes = hubble_web::routes(Arc::<observer::Observer>::clone(&observer), &args.ui_base_path, hosts);
-        process.tasks.spawn("page", transport::serve(Listener::Tcp(listener, None), move |_| routes.clone()));
+        let routes = |hosts| hubble_web::routes(Arc::<observer::Observer>::clone(&observer), &args.ui_base_path, hosts);
+        let (local, remote) = (routes(Hosts::Loopback), routes(Hosts::Any));
+        // `kubectl port-forward` and SSH bring a browser's connection to loopback, wherever the page listens.
+        let for_client = move |client: Option<IpAddr>| {
+            let is_local = client.is_some_and(|ip| ip.to_canonical().is_loopback());
+            if is_local || address.ip().is_loopback() { local.clone() } else { remote.clone() }
+        };
+        process.tasks.spawn("page", transport::serve(Listener::Tcp(listener, None), for_client));
         tracing::info!(%address, "web page started");
     }
     let observer = ObserverServer::from_arc(observer).max_decoding_message_size(256 << 10);

@@ -34,7 +34,7 @@ pub(crate) async fn check(State(hosts): State<Hosts>, request: Request, next: Ne
     let mut response = if hosts == Hosts::Any || host.is_some_and(|host| is_loopback(host.host())) {
         next.run(request).await
     } else {
-        let why = "this page listens on loopback, and answers only to the names localhost, 127.0.0.1 and [::1]: \
+        let why = "on loopback, this page answers only to the names localhost, 127.0.0.1 and [::1]: \
             let your proxy send one of them as Host\n";
         (StatusCode::FORBIDDEN, why).into_response()
     };

@@ -7,5 +7,6 @@ mod hostile;
 mod load;
 mod nodes;
 mod order;
+mod page;
 mod scene;
 mod simulated;

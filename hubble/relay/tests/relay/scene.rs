@@ -51,9 +51,12 @@ impl Scene {
         let (folder, process) = (tempfile::tempdir().unwrap(), Process::default());
         let socket = folder.path().join("hubble.sock");
         let (agent, peers) = (Agent::start(&socket).unwrap(), format!("--peer-service=unix://{}", socket.display()));
-        let line = "relay --cluster-name=east --listen-address=127.0.0.1:0 --ui-listen-address=off --disable-client-tls \
+        let line = "relay --cluster-name=east --listen-address=127.0.0.1:0 --disable-client-tls \
                     --retry-timeout=250ms --sort-buffer-drain-timeout=20ms";
-        let Line { args } = Line::parse_from(line.split(' ').chain([&*peers]).chain(flags.iter().copied()));
+        let has_page = flags.iter().any(|flag| flag.starts_with("--ui-listen-address"));
+        let no_page = (!has_page).then_some("--ui-listen-address=off");
+        let words = line.split(' ').chain([&*peers]).chain(no_page).chain(flags.iter().copied());
+        let Line { args } = Line::parse_from(words);
         let relay = Target::Tcp(hubble_relay::start(&process, &args).await.unwrap().to_string());
         Self { agent, servers: BTreeMap::new(), folder, relay, _process: process }
     }
