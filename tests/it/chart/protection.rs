@@ -39,6 +39,22 @@ fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
     });
 }
 
+/// `eni.enabled=true` installed an overlay, without a word.
+#[test]
+fn values_for_a_clouds_addresses_fail_a_new_installation() {
+    with_helm(|| {
+        for value in ["eni.enabled=true", "azure.enabled=true", "gke.enabled=true", "cni.chainingMode=aws-cni"] {
+            let name = value.split_once('=').unwrap().0;
+            let new = format!("defaultsOf=0.4.0,{value}");
+            let error = Objects::try_of(&["--set", &new]).err().unwrap().to_string();
+            assert!(error.contains(&format!("waive={{{name}}}")), "{error}");
+            Objects::of(&format!("{new},waive={{{name}}}"));
+            let notes = super::render(&["--set", &format!("defaultsOf=0.3.0,{value}")]).unwrap();
+            assert!(notes.split_once("NOTES:").unwrap().1.contains(name), "{name}");
+        }
+    });
+}
+
 #[test]
 fn encryption_reaches_the_agents() {
     with_helm(|| {
@@ -51,6 +67,7 @@ fn encryption_reaches_the_agents() {
             ("encryption-clear-clusters", "a,b"),
             ("enable-encryption-strict-mode-egress", "true"),
             ("encryption-strict-egress-cidr", "10.0.0.0/8"),
+            ("node-encryption-mesh-ports", "32379"),
             ("node-encryption-clear-ports", "2379,2380,6443,12379,12380,443"),
         ] {
             assert_eq!(wireguard.option(option), value);

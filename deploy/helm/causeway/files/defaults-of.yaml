@@ -66,6 +66,9 @@ underlayProtocol:
   undone: nodes that have only IPv6 addresses have no tunnel
 
 # These rows are no values. _defaults.tpl and protection.yaml do what they say.
+values of clouds:
+  since: 0.4.0
+  change: the rendering fails for eni, azure, gke, alibabacloud and a cni.chainingMode other than portmap, unless they are in `waive`
 listeners:
   since: 0.3.0
   change: the clustermesh API server and the store's metrics also listen on IPv6

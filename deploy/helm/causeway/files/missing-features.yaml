@@ -4,6 +4,7 @@
 #   usual     the values that ask for nothing, besides empty ones; default: false
 #   option    Cilium's key in the ConfigMap, by which agents raise an alarm; a template
 #   protects  the rendering fails, unless the value's name is in `waive`
+#   since     the defaults with which it does; older installations get the notes
 
 extraConfig.enable-ztunnel: {loses: "there is no ztunnel, so traffic between nodes is NOT encrypted", protects: true}
 extraConfig.bpf-lb-source-range-all-types: &ranges
@@ -36,7 +37,12 @@ enableLBIPAM: {loses: "address pools serve Services all the same; set defaultLBS
 operator.enabled: {loses: the operator is installed all the same, usual: [true]}
 agent: {loses: the agents are installed all the same, usual: [true]}
 rbac.create: {loses: roles and service accounts are created all the same, usual: [true]}
-cni.chainingMode: {loses: "Causeway is the first plugin, and connects the pods itself", usual: [none, portmap]}
+cni.chainingMode: {loses: "Causeway is the first plugin, and connects the pods itself", usual: [none, portmap], protects: true, since: 0.4.0}
+eni.enabled: &cloud {loses: "pods get addresses of Causeway's pool, which the cloud neither routes nor guards", protects: true, since: 0.4.0}
+azure.enabled: *cloud
+gke.enabled: *cloud
+alibabacloud.enabled: *cloud
+nodeIPAM.enabled: {loses: Services do not get the addresses of their nodes}
 clustermesh.apiserver.kvstoremesh.kvstoreMode: {loses: other clusters are mirrored into this cluster's store, usual: [internal, external]}
 tls.caBundle.key: {loses: the key ca.crt of the bundle is read, usual: [ca.crt]}
 tls.caBundle.useSecret: {loses: "the bundle is read from a ConfigMap, not from a Secret"}

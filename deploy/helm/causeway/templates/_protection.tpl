@@ -2,7 +2,7 @@
 {{- define "causeway.brokenPromises" }}
 {{- $broken := dict }}
 {{- range $path, $feature := include "causeway.missingFeatures" . | fromJson }}
-  {{- if $feature.protects }}{{ $_ := set $broken $path (print "Causeway lacks this, so " $feature.loses) }}{{ end }}
+  {{- if and $feature.protects (semverCompare (print ">=" ($feature.since | default "0.0.0")) $.Values.defaultsOf) }}{{ $_ := set $broken $path (print "Causeway lacks this, so " $feature.loses) }}{{ end }}
 {{- end }}
 {{- if and .Values.encryption.enabled (eq .Values.encryption.type "ztunnel") }}
   {{- $_ := set $broken "encryption.enabled" "Causeway has no ztunnel, so traffic between nodes is NOT encrypted; set encryption.type=wireguard" }}
