@@ -26,6 +26,10 @@ pub enum ConfigCell {
     WireguardDevices = 9,
     /// The conntrack tick until which all packets of the tunnel take its device, and so pass netfilter.
     TunnelDeviceUntil = 10,
+    /// Four TCP ports of stores, in network order, which nodes may use in the clear; 0 for none.
+    StorePorts = 11,
+    /// Four more.
+    MoreStorePorts = 12,
 }
 
 impl ConfigCell {

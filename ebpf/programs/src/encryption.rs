@@ -29,6 +29,7 @@ const FILE: SourceFile = SourceFile::Encryption;
 
 const ESP: u8 = 50;
 const FRAGMENT6: u8 = 44;
+const SSH: u16 = 22;
 
 /// The results of the global functions.
 const DROP: u32 = 0;
@@ -187,7 +188,7 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if headers.is_encrypted() && peer(&F::widen(headers.destination)).is_some() && !is_own_pod::<F>(&headers.source) {
         return DONE;
     }
-    if !is_own_pod::<F>(&headers.source) || !ranges::contain::<F>(&ENCRYPTED_RANGES, 0, headers.destination) {
+    if !ranges::contain::<F>(&ENCRYPTED_RANGES, 0, headers.destination) || !is_held_to_ranges(headers) {
         return CONTINUE;
     }
     // A pod whose node is not known would get the packet by the default route.
@@ -197,6 +198,17 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     } else {
         CONTINUE
     }
+}
+
+/// Whether a packet's sender reaches only known nodes in the ranges of pods. A range that is too wide must cut the node off neither
+/// from its stores nor from its administrators.
+#[inline(always)]
+fn is_held_to_ranges<F: FamilyMaps>(headers: &Headers<F>) -> bool {
+    if is_own_pod::<F>(&headers.source) {
+        return true;
+    }
+    let answers_ssh = headers.proto == TCP && headers.ports[0] == SSH.to_be();
+    ipcache::is_of_host::<F>(&headers.source) && !answers_ssh && !headers.leads_to_keys()
 }
 
 #[inline(always)]
@@ -283,6 +295,20 @@ fn stranger() -> EncryptionPeer {
     EncryptionPeer { sent: limit, received: limit, number: 0 }
 }
 
+/// Takes a TCP port in network order. It is a global function, so that the verifier tries its comparisons once.
+#[unsafe(no_mangle)]
+#[inline(never)]
+extern "C" fn is_clear_port(port: u32) -> u32 {
+    let port = port as u16;
+    let [a, b, c, d, e, f, g, h] = CLEAR_PORTS.load();
+    let is_given = port == a || port == b || port == c || port == d || port == e || port == f || port == g || port == h;
+    let is_in = |cell: ConfigCell| {
+        let four = CONFIG.get(cell as u32).copied().unwrap_or_default();
+        port == four as u16 || port == (four >> 16) as u16 || port == (four >> 32) as u16 || port == (four >> 48) as u16
+    };
+    (port != 0 && (is_given || is_in(ConfigCell::StorePorts) || is_in(ConfigCell::MoreStorePorts))).into()
+}
+
 #[inline(always)]
 fn is_at_wireguard(skb: Skb) -> bool {
     let has_device = |both: &u64| *both as u32 == skb.ifindex() || (*both >> 32) as u32 == skb.ifindex();
@@ -341,13 +367,14 @@ impl<F: Family> Headers<F> {
     /// Whether nodes need it to set up their encryption. A later fragment may be one of WireGuard, and is useless alone.
     #[inline(always)]
     fn stays_clear(&self) -> bool {
-        if self.is_later_fragment || self.is_encrypted() {
-            return true;
-        }
+        self.is_later_fragment || self.is_encrypted() || self.leads_to_keys()
+    }
+
+    /// Whether it is for a store, or finds the way there.
+    #[inline(always)]
+    fn leads_to_keys(&self) -> bool {
         if self.proto == TCP {
-            let [a, b, c, d, e, f, g, h] = CLEAR_PORTS.load();
-            let has = |port: u16| port != 0 && (port == self.ports[0] || port == self.ports[1]);
-            return has(a) || has(b) || has(c) || has(d) || has(e) || has(f) || has(g) || has(h);
+            return (is_clear_port(self.ports[0].into()) | is_clear_port(self.ports[1].into())) != 0;
         }
         // Neighbour discovery.
         F::V6 && self.proto == F::ICMP && matches!(self.ports[0].to_ne_bytes()[0], 133..=137)

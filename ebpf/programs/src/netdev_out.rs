@@ -96,7 +96,7 @@ fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i
         }
         nat::begin_from_node(skb, packet)?;
     }
-    if tunnels_to_firewalls() && subprogram!(to_firewall4, to_firewall6, set_tunnel_key(skb, packet)) != 0 {
+    if tunnels_to_nodes() && subprogram!(to_firewall4, to_firewall6, set_tunnel_key(skb, packet)) != 0 {
         nat::apply(skb, packet)?;
         return into_tunnel(skb);
     }
@@ -117,7 +117,7 @@ fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceCont
         );
     }
     if nat::is_balanced_here(packet) {
-        if tunnels_to_firewalls() && tunnel_to_node(packet) != 0 {
+        if tunnels_to_nodes() && tunnel_to_node(packet) != 0 {
             packet.target.saddr = F::router();
             return Ok(true);
         }
@@ -160,11 +160,11 @@ fn has_lost_gateway<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
     packet.nat_flags & CtFlags::OF_GATEWAY != 0 && nat::end_datagrams(skb, packet)
 }
 
-/// Whether flows to a backend on another node's network take the tunnel. That node's firewall would otherwise see this node
-/// in place of the client.
+/// Whether flows to a backend on another node's network take the tunnel. Only that is encrypted, and the node's firewall would
+/// otherwise see this node in place of the client.
 #[inline(always)]
-fn tunnels_to_firewalls() -> bool {
-    HOST_FIREWALL.load() != 0 && NATIVE_ROUTING.load() == 0
+fn tunnels_to_nodes() -> bool {
+    (HOST_FIREWALL.load() != 0 || encryption::is_on()) && NATIVE_ROUTING.load() == 0
 }
 
 /// The tunnel endpoint of the node that has the destination; 0 for none.

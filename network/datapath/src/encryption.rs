@@ -64,6 +64,19 @@ impl Maps {
         set_cell(&self.root, ConfigCell::WireguardDevices, u64::from(second) << 32 | u64::from(first))
     }
 
+    /// Lets the node use these TCP ports in the clear, beside [`crate::Config::clear_ports`]. The first eight count.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn set_store_ports(&mut self, ports: &[u16]) -> Result<(), Error> {
+        let mut fours = ports.chunks(4);
+        for cell in [ConfigCell::StorePorts, ConfigCell::MoreStorePorts] {
+            let four = fours.next().unwrap_or_default();
+            set_cell(&self.root, cell, four.iter().fold(0, |packed, port| packed << 16 | u64::from(port.to_be())))?;
+        }
+        Ok(())
+    }
+
     /// # Errors
     /// As above.
     pub fn peers(&mut self) -> Result<BTreeMap<IpAddr, EncryptionPeer>, KernelError> {

@@ -29,17 +29,17 @@ pub(crate) struct Mesh {
     pods: BTreeSet<Prefix>,
     nodes: BTreeSet<IpAddr>,
     tunnel_port: u16,
-    clear_ports: [u16; 8],
+    clear_ports: Vec<u16>,
 }
 
 impl Mesh {
-    pub(crate) fn new(config: &datapath::Config, own: &Node, peers: &[Peer]) -> Self {
+    pub(crate) fn new(config: &datapath::Config, own: &Node, peers: &[Peer], store_ports: &[u16]) -> Self {
         Self {
             own_pods: own.pod_cidrs().collect(),
             pods: peers.iter().flat_map(|peer| peer.node.pod_cidrs()).collect(),
-            nodes: peers.iter().flat_map(Peer::addresses).collect(),
+            nodes: peers.iter().flat_map(Peer::all_addresses).collect(),
             tunnel_port: config.tunnel_port,
-            clear_ports: config.clear_ports,
+            clear_ports: [&config.clear_ports, store_ports].concat(),
         }
     }
 

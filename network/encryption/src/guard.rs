@@ -2,7 +2,7 @@
 //!
 //! A node that has been reached in the clear goes through three steps, so that no packet is lost: it stays so until it can
 //! decrypt; then packets to it are encrypted; and only when it has had time to do the same, clear ones are dropped. Every other
-//! node is protected from its first packet on.
+//! node is protected from its first packet on, and so is each with which no option allows packets in the clear.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -54,16 +54,16 @@ impl Guard {
         wanted.retain(|_, peer| peer.obstacle.is_none() || peer.limits != Limits::STRANGER);
         let since = std::mem::take(&mut self.raised);
         let row = |(address, peer): (IpAddr, &Peer)| {
-            let Limits { mut sent, mut received } = peer.limits;
+            let mut limits = peer.limits;
             let before = in_force(present, is_beginning, address).filter(|_| peer.obstacle.is_none());
-            if let Some(before) = before.filter(|before| before.sent < sent || before.received < received) {
+            if let Some(before) = before.filter(|before| before.at_least(limits) != *before) {
                 let began = since.get(&address).copied().filter(|_| !peer.is_waiting).unwrap_or(now);
                 if now - began < GRACE {
                     self.raised.extend((!peer.is_waiting).then_some((address, began)));
-                    (sent, received) = (sent.min(before.sent), received.min(before.received));
+                    limits = limits.at_most(before).at_least(peer.floor);
                 }
             }
-            (address, EncryptionPeer { sent, received, number: 0 })
+            (address, EncryptionPeer { sent: limits.sent, received: limits.received, number: 0 })
         };
         wanted.into_iter().map(row).collect()
     }
@@ -94,7 +94,26 @@ mod tests {
     use std::sync::Arc;
 
     use super::*;
+    use crate::obstacle::Obstacle;
     use crate::peer::tests::{config, node};
+
+    const NO_KEY: Option<Obstacle> = Some(Obstacle::DoesNotEncrypt);
+
+    #[test]
+    fn without_an_option_that_allows_it_there_is_no_clear_phase() {
+        for (word, cluster, first) in [
+            ("--enable-encryption-strict-mode-egress", "east", (2, 0)),
+            ("--enable-encryption-strict-mode-ingress", "east", (0, 2)),
+            ("--encryption-clear-clusters=west", "west", (0, 0)),
+            ("--encryption-clear-clusters=west", "north", (2, 2)),
+        ] {
+            let config = config(&["--enable-wireguard", word]);
+            let peer = Peer::new(&config, &config.own, Arc::new(node(cluster, 2, Some("pods"))), None);
+            assert_eq!(peer.may_wait(), first.0 == 0, "{word} {cluster}");
+            let rows = Guard::default().rows(&[peer], &Rows::new(), true, runtime::now());
+            assert_eq!(Vec::from_iter(rows.values().map(|row| (row.sent, row.received))), [first], "{word} {cluster}");
+        }
+    }
 
     #[test]
     fn only_a_node_that_was_reached_in_the_clear_gets_time() {
@@ -109,13 +128,13 @@ mod tests {
             rows.values().map(|row| (row.sent, row.received)).collect::<Vec<_>>()
         };
         assert_eq!(at(0, &[peer("east", None, false)]), [(2, 2)]);
-        assert_eq!(at(1, &[peer("east", Some("no key"), false)]), [(0, 0)]);
+        assert_eq!(at(1, &[peer("east", NO_KEY, false)]), [(0, 0)]);
         assert_eq!(at(2, &[peer("east", None, true)]), [(0, 0)]);
         assert_eq!(at(99, &[peer("east", None, true)]), [(0, 0)], "no handshake yet");
         assert_eq!(at(100, &[peer("east", None, false)]), [(0, 0)]);
         assert_eq!(at(109, &[peer("east", None, false)]), [(0, 0)]);
         assert_eq!(at(110, &[peer("east", None, false)]), [(2, 2)]);
-        assert_eq!(at(111, &[peer("east", Some("no key"), false), peer("east", None, false)]), [(2, 2)]);
-        assert_eq!(at(112, &[peer("west", Some("no key"), false)]), []);
+        assert_eq!(at(111, &[peer("east", NO_KEY, false), peer("east", None, false)]), [(2, 2)]);
+        assert_eq!(at(112, &[peer("west", NO_KEY, false)]), []);
     }
 }

@@ -1,5 +1,6 @@
 //! IPsec as Cilium has it on the wire: ESP in tunnel mode between the nodes' addresses, with a key for each direction.
 
+mod epoch;
 mod key;
 mod keyring;
 mod xfrm;
@@ -17,14 +18,16 @@ use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use model::{AddressKind, Node, Source};
 use tables::Alarm;
 
+use self::epoch::Epoch;
 use self::key::Key;
 use self::keyring::Keyring;
 use self::xfrm::{Direction, Flows, State, StateId, Xfrm};
 use crate::guard::Rows;
 use crate::kernel_rows::KernelRows;
+use crate::obstacle::Obstacle;
 use crate::peer::Peer;
 use crate::reconciler::Round;
-use crate::{Config, net};
+use crate::{Config, Published, net};
 
 /// How long a node that was reached in the clear has to learn of us. IPsec has no handshake that would tell.
 const SETTLE: Duration = Duration::from_secs(10);
@@ -32,10 +35,10 @@ const BOOT_ID_LEN: usize = 36;
 
 pub(crate) struct Ipsec {
     keyring: Keyring,
+    epoch: Epoch,
     /// Why the key file is not in use.
     file_error: Option<String>,
-    /// A state is never made twice: its sequence numbers would begin anew, and the other node would take its packets for
-    /// replays. So states stay as long as their key, even if their node leaves the store.
+    /// They stay as long as their key, even if their node leaves the store, because to make one again needs a new [`Epoch`].
     states: BTreeMap<StateId, State>,
     /// The boot of the other node for which the states to an address were last checked.
     checked: BTreeMap<StateId, Arc<str>>,
@@ -45,6 +48,13 @@ pub(crate) struct Ipsec {
     boots: BTreeMap<Arc<str>, u64>,
     /// Since when a node that was reached in the clear has had a key.
     seen: BTreeMap<IpAddr, Instant>,
+}
+
+#[derive(PartialEq)]
+enum Ensured {
+    All,
+    /// A state is missing that the kernel has had with the same key.
+    WouldRepeatKey,
 }
 
 pub(crate) fn remove() -> Result<()> {
@@ -113,8 +123,9 @@ impl Ipsec {
         xfrm.probe(newest).with_context(|| {
             format!("this kernel cannot use ESP with {}: install its module esp4 and those of that cipher, or use WireGuard", newest.algorithm())
         })?;
+        let epoch = Epoch::open(&config.state_dir, &config.own.boot_id, !xfrm.states()?.is_empty())?;
         let (states, checked, policies, numbers, boots, seen) = Default::default();
-        Ok(Self { keyring, file_error, states, checked, policies, numbers, boots, seen })
+        Ok(Self { keyring, epoch, file_error, states, checked, policies, numbers, boots, seen })
     }
 
     pub(crate) fn read(&mut self, config: &Config, compares: bool) -> Result<()> {
@@ -126,6 +137,8 @@ impl Ipsec {
             let mut xfrm = Xfrm::open()?;
             self.states = xfrm.states()?.into_iter().map(|(id, (state, _))| (id, state)).collect();
             self.checked.retain(|id, _| self.states.contains_key(id));
+            self.states.iter().for_each(|(id, state)| self.epoch.note(*id, state.request));
+            self.epoch.retain_keys(|id| self.keyring.get(id).is_some());
             let inbound = self.states.iter().filter_map(|(id, state)| Some((id.source, (state.mark? >> 16) as u16)));
             self.numbers = inbound.collect();
             self.policies.read(xfrm.policies()?);
@@ -133,7 +146,11 @@ impl Ipsec {
         Ok(())
     }
 
-    pub(crate) fn key_id(&self) -> u8 {
+    pub(crate) fn published(&self) -> Published {
+        Published { key_id: self.key_id(), boot_id: Some(Arc::clone(&self.epoch.id)), ..Published::default() }
+    }
+
+    fn key_id(&self) -> u8 {
         self.keyring.newest().id
     }
 
@@ -148,13 +165,13 @@ impl Ipsec {
         }
     }
 
-    pub(crate) fn obstacle(&self, config: &Config, node: &Node) -> Option<&'static str> {
+    pub(crate) fn obstacle(&self, config: &Config, node: &Node) -> Option<Obstacle> {
         match node.encryption_key {
-            _ if !node.wireguard_pub_key.is_empty() => Some("it uses WireGuard"),
-            0 => Some("it does not encrypt"),
-            16.. => Some("the id of its key is not from 1 to 15"),
-            _ if node.boot_id.len() < BOOT_ID_LEN => Some("it has no boot ID"),
-            _ => pairs(&config.own, node).next().is_none().then_some("it has no internal address of our family"),
+            _ if !node.wireguard_pub_key.is_empty() => Some(Obstacle::UsesWireguard),
+            0 => Some(Obstacle::DoesNotEncrypt),
+            16.. => Some(Obstacle::KeyIdOutOfRange),
+            _ if node.boot_id.len() < BOOT_ID_LEN => Some(Obstacle::NoBootId),
+            _ => pairs(&config.own, node).next().is_none().then_some(Obstacle::NoAddress),
         }
     }
 
@@ -187,8 +204,13 @@ impl Ipsec {
         let usable = self.by_address(round.own, round.peers);
         let with_key: BTreeSet<_> = usable.values().flat_map(|peer| peer.addresses()).collect();
         self.seen.retain(|address, _| with_key.contains(address));
-        for peer in usable.values() {
-            self.ensure_states(&mut xfrm, round.own, &peer.node)?;
+        let nodes = || usable.values().map(|peer| &*peer.node);
+        if self.ensure_states(&mut xfrm, round.own, nodes())? == Ensured::WouldRepeatKey {
+            tracing::warn!("IPsec states were lost, so this node and all its peers derive new keys");
+            self.checked.clear();
+            std::mem::take(&mut self.states).iter().try_for_each(|(id, state)| xfrm.delete_state(id, state))?;
+            self.epoch.renew()?;
+            self.ensure_states(&mut xfrm, round.own, nodes())?;
         }
         let steps = self.policies.steps(&self.wanted_policies(config, round.own, &usable), round.is_complete);
         steps.put.iter().try_for_each(|(flows, (state, request))| xfrm.put_policy(flows, state, *request))?;
@@ -216,7 +238,8 @@ impl Ipsec {
             let Some((source, destination)) = pairs(own, &peer.node).next() else { continue };
             let is_in_kernel = || {
                 let id = StateId { source, destination, spi: self.key_id() };
-                let request = xfrm::request_id(&derive(self.keyring.newest(), &id, own, &peer.node));
+                let request =
+                    xfrm::request_id(&derive(self.keyring.newest(), &id, [&self.epoch.id, &peer.node.boot_id]));
                 self.states.get(&id).is_some_and(|state| state.request == request)
             };
             let boot = &peer.node.boot_id;
@@ -230,14 +253,29 @@ impl Ipsec {
         usable
     }
 
-    fn ensure_states(&mut self, xfrm: &mut Xfrm, own: &Node, node: &Node) -> Result<()> {
+    fn ensure_states<'a>(
+        &mut self,
+        xfrm: &mut Xfrm,
+        own: &Node,
+        nodes: impl Iterator<Item = &'a Node>,
+    ) -> Result<Ensured> {
+        for node in nodes {
+            if self.ensure_states_of(xfrm, own, node)? == Ensured::WouldRepeatKey {
+                return Ok(Ensured::WouldRepeatKey);
+            }
+        }
+        Ok(Ensured::All)
+    }
+
+    fn ensure_states_of(&mut self, xfrm: &mut Xfrm, own: &Node, node: &Node) -> Result<Ensured> {
+        let own_boot = Arc::clone(&self.epoch.id);
         for ((local, remote), key) in pairs(own, node).flat_map(|pair| self.keyring.keys().map(move |key| (pair, key)))
         {
             let number = *self
                 .numbers
                 .get(&remote)
                 .context("more than 65,535 addresses have had IPsec states: rotate the key")?;
-            let (outbound, inbound) = ((local, own), (remote, node));
+            let (outbound, inbound) = ((local, &*own_boot), (remote, &*node.boot_id));
             for (from, to, mark) in [(inbound, outbound, Some(ipsec_mark(number))), (outbound, inbound, None)] {
                 let id = StateId { source: from.0, destination: to.0, spi: key.id };
                 // The copy on disk may be of an earlier boot than the state.
@@ -245,17 +283,21 @@ impl Ipsec {
                 if may_be_old || self.checked.get(&id) == Some(&node.boot_id) {
                     continue;
                 }
-                let key = derive(key, &id, from.1, to.1);
+                let key = derive(key, &id, [from.1, to.1]);
                 let wanted = State { request: xfrm::request_id(&key), mark };
                 if self.states.get(&id) != Some(&wanted) {
+                    if self.epoch.has_had(id, wanted.request) {
+                        return Ok(Ensured::WouldRepeatKey);
+                    }
                     self.states.remove(&id).map_or(Ok(()), |old| xfrm.delete_state(&id, &old))?;
                     xfrm.add_state(&id, &wanted, &key)?;
+                    self.epoch.note(id, wanted.request);
                     self.states.insert(id, wanted);
                 }
                 self.checked.insert(id, Arc::clone(&node.boot_id));
             }
         }
-        Ok(())
+        Ok(Ensured::All)
     }
 
     fn wanted_policies(
@@ -337,12 +379,9 @@ impl Ipsec {
     }
 }
 
-fn derive(key: &Key, id: &StateId, from: &Node, to: &Node) -> Key {
-    key.derive(
-        id.source,
-        id.destination,
-        [from, to].map(|node| node.boot_id.as_bytes().get(..BOOT_ID_LEN).unwrap_or_default()),
-    )
+/// `boots` are those of the sender and of the receiver.
+fn derive(key: &Key, id: &StateId, boots: [&str; 2]) -> Key {
+    key.derive(id.source, id.destination, boots.map(|boot| boot.as_bytes().get(..BOOT_ID_LEN).unwrap_or_default()))
 }
 
 /// Our address and theirs, for each family that both have.

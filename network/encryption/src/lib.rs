@@ -15,12 +15,16 @@ mod guard;
 mod ipsec;
 mod kernel_rows;
 mod metrics;
+mod obstacle;
 mod options;
 mod peer;
 mod published;
 mod reconciler;
+mod removals;
+mod store_ports;
 mod wireguard;
 
+use std::collections::BTreeSet;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
@@ -45,6 +49,8 @@ pub struct Config {
     pub datapath: datapath::Config,
     /// The pod addresses of the whole cluster, if they are known.
     pub pools: Vec<Prefix>,
+    /// The TCP ports of the stores that the agent reads.
+    pub store_ports: watch::Receiver<BTreeSet<u16>>,
     /// Lasts until the machine stops.
     pub state_dir: PathBuf,
     /// Lasts longer.

@@ -28,9 +28,12 @@ pub struct Options {
     /// Nodes that meet all of these (KEY, !KEY, KEY=VALUE, KEY!=VALUE) do without --encrypt-node
     #[arg(long, default_value = "node-role.kubernetes.io/control-plane", value_name = "SELECTOR", value_parser = NodeSelector::parse)]
     pub node_encryption_opt_out_labels: NodeSelector,
-    /// At most 8 TCP ports that --encrypt-node leaves alone, because a node needs them to learn the keys
+    /// At most 8 TCP ports that --encrypt-node always leaves alone, because a node needs them to learn the keys
     #[arg(long, default_value = "2379,2380,2381,6443,12379,12380", value_name = "PORT,...", value_delimiter = ',')]
     pub node_encryption_clear_ports: Vec<u16>,
+    /// TCP ports of clustermesh API servers that no client file of this agent names; two nodes that both have one leave it alone, too
+    #[arg(long, default_value = "12479", value_name = "PORT,...", value_delimiter = ',')]
+    pub node_encryption_mesh_ports: Vec<u16>,
     /// Encrypt the packets of pods between nodes by IPsec
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_ipsec: bool,
@@ -80,13 +83,15 @@ impl Options {
             (true, false) => Some(Encryption::Wireguard),
             (false, true) if self.ipsec_key_file.is_none() => bail!("--enable-ipsec needs --ipsec-key-file"),
             (false, true) => Some(Encryption::Ipsec),
-            (false, false)
-                if self.enable_encryption_strict_mode_egress || self.enable_encryption_strict_mode_ingress =>
-            {
+            (false, false) if self.is_strict() => {
                 bail!("the strict mode of encryption needs --enable-wireguard or --enable-ipsec")
             }
             (false, false) => None,
         })
+    }
+
+    pub(crate) fn is_strict(&self) -> bool {
+        self.enable_encryption_strict_mode_egress || self.enable_encryption_strict_mode_ingress
     }
 
     pub fn apply(&self, config: &mut datapath::Config) -> Result<()> {

@@ -7,6 +7,7 @@ use datapath::encryption::Protected;
 use model::{AddressKind, Node};
 
 use crate::Config;
+use crate::obstacle::Obstacle;
 use crate::published::{SCOPE, WIREGUARD_KEY_ID};
 
 /// What the options and both records ask for: limits of [`Protected`].
@@ -19,57 +20,95 @@ pub(crate) struct Limits {
 #[derive(Debug, Clone)]
 pub(crate) struct Peer {
     pub(crate) node: Arc<Node>,
-    /// Why nothing can be encrypted for it.
-    pub(crate) obstacle: Option<&'static str>,
+    pub(crate) obstacle: Option<Obstacle>,
     pub(crate) limits: Limits,
+    /// What holds at any time, also while the two nodes begin to encrypt.
+    pub(crate) floor: Limits,
     /// It is still reached in the clear, as before, because it is not certain yet that it can decrypt.
     pub(crate) is_waiting: bool,
 }
+
+// === impl Limits ===
 
 impl Limits {
     pub(crate) const CLEAR: Self = Self { sent: Protected::NOTHING, received: Protected::NOTHING };
     /// Those of a node without a row.
     pub(crate) const STRANGER: Self = Self { sent: Protected::PODS_AND_NODES, received: Protected::PODS_AND_NODES };
+
+    /// How far the administrator's options allow packets in the clear with a node. Nothing else does.
+    fn allowed_by_options(config: &Config, node: &Node) -> Self {
+        let options = &config.options;
+        let strict = |is_strict| if is_strict { Protected::PODS_AND_NODES } else { Protected::NOTHING };
+        if node.cluster == config.own.cluster {
+            Self {
+                sent: strict(options.enable_encryption_strict_mode_egress),
+                received: strict(options.enable_encryption_strict_mode_ingress),
+            }
+        } else if options.encryption_clear_clusters.contains(&node.cluster) {
+            Self::CLEAR
+        } else {
+            Self::STRANGER
+        }
+    }
+
+    /// With a node that can decrypt. `own` is this node's record.
+    fn encrypted(config: &Config, own: &Node, node: &Node) -> Self {
+        // IPsec encrypts before the programs could give a client outside the node's address.
+        if config.options.enable_ipsec && config.datapath.native_routing {
+            return Self { sent: Protected::PODS, received: Protected::PODS };
+        }
+        let with_nodes = |both| if both { Protected::ALL } else { Protected::PODS_AND_NODES };
+        let is_on = scope(own) == Some("nodes");
+        match scope(node).map(|scope| with_nodes(is_on && scope == "nodes")) {
+            Some(limit) => Self { sent: limit, received: limit },
+            None => {
+                Self { sent: with_nodes(is_on && node.encryption_key == WIREGUARD_KEY_ID), received: Protected::PODS }
+            }
+        }
+    }
+
+    /// The lower one in each direction.
+    pub(crate) fn at_most(self, other: Self) -> Self {
+        Self { sent: self.sent.min(other.sent), received: self.received.min(other.received) }
+    }
+
+    /// The higher one in each direction.
+    pub(crate) fn at_least(self, other: Self) -> Self {
+        Self { sent: self.sent.max(other.sent), received: self.received.max(other.received) }
+    }
 }
+
+// === impl Peer ===
 
 impl Peer {
     /// `own` is this node's record.
-    pub(crate) fn new(config: &Config, own: &Node, node: Arc<Node>, obstacle: Option<&'static str>) -> Self {
-        let Config { options, datapath, .. } = config;
-        let strict = |is_strict| if is_strict { Protected::PODS_AND_NODES } else { Protected::NOTHING };
+    pub(crate) fn new(config: &Config, own: &Node, node: Arc<Node>, obstacle: Option<Obstacle>) -> Self {
+        let allowed = Limits::allowed_by_options(config, &node);
         let limits = match obstacle {
-            Some(_) if node.cluster == own.cluster => Limits {
-                sent: strict(options.enable_encryption_strict_mode_egress),
-                received: strict(options.enable_encryption_strict_mode_ingress),
-            },
-            Some(_) if options.encryption_clear_clusters.contains(&node.cluster) => Limits::CLEAR,
+            None => Limits::encrypted(config, own, &node),
+            Some(Obstacle::DoesNotEncrypt) => allowed,
             Some(_) => Limits::STRANGER,
-            // IPsec encrypts before the programs could give a client outside the node's address.
-            None if options.enable_ipsec && datapath.native_routing => {
-                Limits { sent: Protected::PODS, received: Protected::PODS }
-            }
-            None => {
-                let with_nodes = |both| if both { Protected::ALL } else { Protected::PODS_AND_NODES };
-                let is_on = scope(own) == Some("nodes");
-                match scope(&node).map(|scope| with_nodes(is_on && scope == "nodes")) {
-                    Some(limit) => Limits { sent: limit, received: limit },
-                    None => Limits {
-                        sent: with_nodes(is_on && node.encryption_key == WIREGUARD_KEY_ID),
-                        received: Protected::PODS,
-                    },
-                }
-            }
         };
-        Self { node, obstacle, limits, is_waiting: false }
+        Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false }
+    }
+
+    /// Whether packets to it may stay in the clear until it can decrypt.
+    pub(crate) fn may_wait(&self) -> bool {
+        self.obstacle.is_none() && self.floor.sent == Protected::NOTHING
     }
 
     pub(crate) fn name(&self) -> String {
         name(&self.node)
     }
 
-    /// Its addresses on the underlay.
+    /// The addresses to which its tunnel and its encryption lead.
     pub(crate) fn addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.node.ips(AddressKind::InternalIp)
+    }
+
+    /// Those, and the others that it has on the underlay.
+    pub(crate) fn all_addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.addresses().chain(self.node.held_external_ips())
     }
 
     /// Whether packets to it are encrypted now.
@@ -113,7 +152,8 @@ pub(crate) mod tests {
         options.apply(&mut datapath).unwrap();
         datapath.router_ipv4 = Some([10, 0, 1, 1].into());
         let (state_dir, lib_dir) = Default::default();
-        Config { options, own: node("east", 1, None), datapath, pools: Vec::new(), state_dir, lib_dir }
+        let store_ports = tokio::sync::watch::channel(Default::default()).1;
+        Config { options, own: node("east", 1, None), datapath, pools: Vec::new(), store_ports, state_dir, lib_dir }
     }
 
     #[test]
@@ -123,12 +163,16 @@ pub(crate) mod tests {
             let limits = Peer::new(&config, &node("east", 1, Some(own)), Arc::new(other), obstacle).limits;
             (limits.sent, limits.received)
         };
-        let (allow, none) = ("--encryption-clear-clusters=west", Some("no key"));
+        let (allow, none) = ("--encryption-clear-clusters=west", Some(Obstacle::DoesNotEncrypt));
         assert_eq!(limits(allow, "pods", node("west", 2, None), none), (0, 0));
         assert_eq!(limits(allow, "pods", node("north", 2, None), none), (2, 2));
         assert_eq!(limits(allow, "pods", node("west", 2, Some("pods")), None), (2, 2), "only while it has no key");
         assert_eq!(limits(allow, "pods", node("east", 2, None), none), (0, 0));
         assert_eq!(limits("--enable-encryption-strict-mode-ingress", "pods", node("east", 2, None), none), (0, 2));
+        for fault in [Obstacle::DuplicateKey, Obstacle::DamagedKey, Obstacle::UsesIpsec] {
+            assert_eq!(limits(allow, "pods", node("east", 2, None), Some(fault)), (2, 2), "{fault:?}");
+            assert_eq!(limits(allow, "pods", node("west", 2, None), Some(fault)), (2, 2), "{fault:?}");
+        }
         assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, Some("nodes")), None), (3, 3));
         assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, Some("pods")), None), (2, 2));
         assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, None), None), (3, 1), "a node of Cilium");

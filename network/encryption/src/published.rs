@@ -1,8 +1,13 @@
 //! What a node tells others about its encryption, in its record.
 
-use model::Node;
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::sync::Arc;
+
+use model::{AddressKind, Node};
 
 use crate::options::NodeSelector;
+use crate::store_ports;
 
 /// `pods` or `nodes`. Cilium's nodes do not have it, and send what is between a pod and a node in the clear.
 pub(crate) const SCOPE: &str = "causeway/encrypts";
@@ -20,6 +25,10 @@ pub struct Published {
     pub key_id: u8,
     pub(crate) wireguard_key: String,
     pub(crate) annotations: Vec<(&'static str, String)>,
+    /// With IPsec: what stands in for the kernel's boot ID.
+    pub(crate) boot_id: Option<Arc<str>>,
+    /// The addresses on the node's devices.
+    pub(crate) held: BTreeSet<IpAddr>,
     /// With node encryption: the nodes that do without it.
     pub(crate) opt_out: Option<NodeSelector>,
 }
@@ -30,7 +39,16 @@ impl Published {
         let opts_out = self.opt_out.as_ref().map(|selector| selector.matches(&node.labels));
         node.encryption_key = if opts_out == Some(true) { 0 } else { self.key_id };
         node.wireguard_pub_key = self.wireguard_key.as_str().into();
-        node.annotations.retain(|name, _| ![SPARE_KEY, ROTATION].contains(&name.as_str()));
+        if let Some(boot_id) = &self.boot_id {
+            node.boot_id = Arc::clone(boot_id);
+        }
+        let optional = [SPARE_KEY, ROTATION, store_ports::ANNOTATION, Node::HELD_EXTERNAL_IPS];
+        node.annotations.retain(|name, _| !optional.contains(&name.as_str()));
+        let held = node.ips(AddressKind::ExternalIp).filter(|ip| self.held.contains(ip));
+        let held: Vec<String> = held.map(|ip| ip.to_string()).collect();
+        if !held.is_empty() {
+            node.annotations.insert(Node::HELD_EXTERNAL_IPS.to_owned(), held.join(","));
+        }
         node.annotations.insert(SCOPE.to_owned(), if opts_out == Some(false) { "nodes" } else { "pods" }.to_owned());
         node.annotations.extend(self.annotations.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
     }

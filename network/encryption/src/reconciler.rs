@@ -1,6 +1,6 @@
 //! One round: from the nodes to the maps, and to WireGuard or IPsec.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -10,13 +10,17 @@ use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
 use datapath::encryption::{EncryptionPeer, Maps};
 use model::{Node, Prefix, Source};
+use netlink::Netlink;
 use statedb::Snapshot;
 use tables::{Alarm, NodeRow};
 
 use crate::guard::{self, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
+use crate::obstacle::Obstacle;
 use crate::peer::{Limits, Peer};
+use crate::removals::Removals;
+use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
 use crate::{Config, Published};
 
@@ -31,6 +35,7 @@ const SILENCE: Duration = Duration::from_secs(20);
 pub(crate) struct Round<'a> {
     pub(crate) own: &'a Node,
     pub(crate) peers: &'a [Peer],
+    pub(crate) store_ports: &'a [u16],
     /// The nodes of all clusters are known.
     pub(crate) is_complete: bool,
     /// Unknown nodes are still reached in the clear.
@@ -47,6 +52,10 @@ pub(crate) struct Reconciler {
     config: Config,
     method: Method,
     maps: Maps,
+    removals: Removals,
+    store_ports: StorePorts,
+    /// The addresses on the node's devices when the kernel was last read.
+    held: BTreeSet<IpAddr>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
     ranges: KernelRows<Prefix, ()>,
@@ -65,7 +74,13 @@ impl Reconciler {
             Kind::Wireguard => Method::Wireguard(Box::new(Wireguard::open(&config, &mut maps)?)),
             Kind::Ipsec => Method::Ipsec(Box::new(Ipsec::open(&config)?)),
         };
-        Ok(Self {
+        if config.options.is_strict() {
+            maps.end_beginning()?;
+        }
+        let mut reconciler = Self {
+            removals: Removals::watch(kind)?,
+            store_ports: StorePorts::default(),
+            held: BTreeSet::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
             config,
@@ -76,24 +91,32 @@ impl Reconciler {
             ranges: KernelRows::default(),
             peers: Vec::new(),
             compared: None,
-        })
+        };
+        reconciler.read_kernel()?;
+        Ok(reconciler)
     }
 
     pub(crate) fn round(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) -> Result<()> {
-        let compared = self.compared.take().filter(|at| now - *at < COMPARE);
+        let has_lost_something = self.removals.take();
+        let has_other_ports = self.config.store_ports.has_changed().unwrap_or_default();
+        let compared = self.compared.take().filter(|at| now - *at < COMPARE && !has_lost_something && !has_other_ports);
         if compared.is_none() {
-            self.rows.read(self.maps.peers()?);
-            self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
+            self.read_kernel()?;
         }
         match &mut self.method {
             Method::Wireguard(it) => it.read(&self.config, &mut self.maps, compared.is_none(), now)?,
             Method::Ipsec(it) => it.read(&self.config, compared.is_none())?,
         }
         let is_complete = nodes.is_initialised();
+        let own_before = Arc::clone(&self.own);
         self.judge(nodes, now);
+        if self.own.addresses != own_before.addresses {
+            self.held = held_addresses()?;
+        }
         let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
         let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);
-        let round = Round { own: &self.own, peers: &self.peers, is_complete, is_beginning, now };
+        let store_ports = &self.store_ports.exempt;
+        let round = Round { own: &self.own, peers: &self.peers, store_ports, is_complete, is_beginning, now };
         if let Method::Ipsec(ipsec) = &mut self.method {
             ipsec.number(&mut rows);
         }
@@ -118,6 +141,17 @@ impl Reconciler {
         Ok(())
     }
 
+    /// Also tells the programs the ports of the stores.
+    fn read_kernel(&mut self) -> Result<()> {
+        self.rows.read(self.maps.peers()?);
+        self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
+        self.held = held_addresses()?;
+        let mut used = self.config.store_ports.borrow_and_update().clone();
+        used.extend(&self.config.options.node_encryption_mesh_ports);
+        self.store_ports = StorePorts::new(&used, &self.config.datapath.clear_ports);
+        Ok(self.maps.set_store_ports(&self.store_ports.exempt)?)
+    }
+
     fn judge(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) {
         let is_own = |node: &Node| node.cluster == self.config.own.cluster && node.name == self.config.own.name;
         let (own, mut others): (Vec<_>, Vec<_>) =
@@ -135,9 +169,9 @@ impl Reconciler {
             Method::Wireguard(it) => it.obstacles(&self.config, &others),
             Method::Ipsec(it) => others.iter().map(|node| it.obstacle(&self.config, node)).collect(),
         };
-        let peer = |(node, obstacle): (Arc<Node>, Option<&'static str>)| {
+        let peer = |(node, obstacle): (Arc<Node>, Option<Obstacle>)| {
             let mut peer = Peer::new(&self.config, &self.own, node, obstacle);
-            if obstacle.is_none() && guard::was_clear(&self.rows.rows, self.beginning.is_some(), &peer) {
+            if peer.may_wait() && guard::was_clear(&self.rows.rows, self.beginning.is_some(), &peer) {
                 peer.is_waiting = !match &mut self.method {
                     Method::Wireguard(it) => it.has_answered(&peer.node),
                     Method::Ipsec(it) => it.has_had_time(&peer, self.beginning.is_some(), now),
@@ -158,14 +192,20 @@ impl Reconciler {
     }
 
     pub(crate) fn published(&self) -> Published {
-        match &self.method {
+        let mut published = match &self.method {
             Method::Wireguard(it) => it.published(&self.config),
-            Method::Ipsec(it) => Published { key_id: it.key_id(), ..Published::default() },
+            Method::Ipsec(it) => it.published(),
+        };
+        published.held.clone_from(&self.held);
+        if self.config.options.encrypt_node {
+            let ports: Vec<String> = self.store_ports.exempt.iter().map(u16::to_string).collect();
+            published.annotations.push((store_ports::ANNOTATION, ports.join(",")));
         }
+        published
     }
 
     pub(crate) fn mesh(&self) -> crate::capture::Mesh {
-        crate::capture::Mesh::new(&self.config.datapath, &self.own, &self.peers)
+        crate::capture::Mesh::new(&self.config.datapath, &self.own, &self.peers, &self.store_ports.exempt)
     }
 
     pub(crate) fn wireguard(&mut self) -> Option<&mut Wireguard> {
@@ -208,7 +248,7 @@ impl Reconciler {
                 ),
                 Method::Ipsec(it) => (peer.node.encryption_key.to_string(), it.trouble(peer)),
             };
-            let reason = peer.obstacle.or(trouble).unwrap_or_default().to_owned();
+            let reason = peer.obstacle.map(Obstacle::text).or(trouble).unwrap_or_default().to_owned();
             EncryptionOfNode { name: peer.name(), state: state.to_owned(), key: runtime::printable(&key), reason }
         };
         status.nodes = self.states().map(node).collect();
@@ -220,29 +260,48 @@ impl Reconciler {
         let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
             let first = peers.first()?;
             let more = if peers.len() > 1 { format!(" and {} more", peers.len() - 1) } else { String::new() };
-            let why = first.obstacle.map(|why| format!(" ({why})")).unwrap_or_default();
+            let why = first.obstacle.map(|why| format!(" ({})", why.text())).unwrap_or_default();
             Some(Alarm::notice(format!("encryption/{name}"), format!("node {}{why}{more}: {text}", first.name())))
         };
         let with = |wanted| self.states().filter(move |(_, state)| *state == wanted).map(|(peer, _)| peer);
         let of_own_cluster = with("clear").filter(|peer| peer.node.cluster == self.own.cluster);
-        let blocked = "pods there are cut off; turn the same encryption on there, or name its cluster in --encryption-clear-clusters";
+        let blocked: Vec<&Peer> = with("blocked").collect();
+        let advice = blocked.first().and_then(|peer| peer.obstacle).map(Obstacle::advice).unwrap_or_default();
         let mut notices = vec![
             notice("clear", of_own_cluster.collect(), "packets are NOT encrypted; turn the same encryption on there"),
-            notice("blocked", with("blocked").collect(), blocked),
+            notice("blocked", blocked, &format!("pods there are cut off; {advice}")),
         ];
         let usable = self.peers.iter().filter(|peer| peer.obstacle.is_none());
         notices.extend(match &self.method {
             Method::Wireguard(it) => {
-                let silent =
-                    usable.filter(|peer| it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE));
-                let text = "no WireGuard handshake; if the node is up, let UDP 51871 through, or run `causeway doctor`";
-                [notice("no-handshake", silent.collect(), text), it.notice()]
+                let is_silent = |peer: &&Peer| it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE);
+                let silent: Vec<&Peer> = usable.filter(is_silent).collect();
+                let is_clear = silent.iter().any(|peer| peer.is_waiting);
+                let meanwhile = if is_clear { ", so packets are still NOT encrypted" } else { "" };
+                let text = format!(
+                    "no WireGuard handshake{meanwhile}; if the node is up, let UDP 51871 through, or run `causeway doctor`"
+                );
+                [notice("no-handshake", silent, &text), it.notice()]
             }
             Method::Ipsec(it) => {
                 let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";
                 [notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
             }
         });
+        if self.config.options.encrypt_node && !self.store_ports.left_out.is_empty() {
+            let text = format!(
+                "stores use too many ports, so {:?} are encrypted, and a new key would cut their clusters off: give the API \
+                 servers of the mesh fewer different ports",
+                self.store_ports.left_out
+            );
+            notices.push(Some(Alarm::notice("encryption/store-ports", text)));
+        }
         notices.into_iter().flatten().collect()
     }
+}
+
+/// Without those of the link, of which each pod's device has one.
+fn held_addresses() -> Result<BTreeSet<IpAddr>> {
+    let addresses = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr());
+    Ok(addresses.filter(|ip| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())).collect())
 }

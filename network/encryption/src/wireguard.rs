@@ -26,6 +26,7 @@ use self::key::{Keys, PublicKey};
 use self::plan::{MAIN, SPARE};
 use self::rotation::{Phase, Rotation, Step};
 use self::routes::Routes;
+use crate::obstacle::Obstacle;
 use crate::peer::{self, Peer};
 use crate::published::{ROTATION, SPARE_KEY, WIREGUARD_KEY_ID};
 use crate::reconciler::Round;
@@ -55,7 +56,7 @@ pub(crate) fn remove() -> Result<()> {
 impl Wireguard {
     pub(crate) fn open(config: &Config, maps: &mut Maps) -> Result<Self> {
         let file = config.lib_dir.join("wireguard-keys.json");
-        let keys = Keys::read_or_make(&file)?;
+        let keys = Keys::read_or_make(&file, &peer::name(&config.own))?;
         let devices = [MAIN, SPARE].map(|at| Device::new(WIREGUARD_DEVICES[at], WIREGUARD_PORTS[at], config));
         let (routes, rotation, silent) = Default::default();
         let mut wireguard = Self { file, keys, devices, routes, rotation, silent };
@@ -100,7 +101,7 @@ impl Wireguard {
     }
 
     /// For each node, why it cannot be a peer.
-    pub(crate) fn obstacles(&self, config: &Config, nodes: &[Arc<Node>]) -> Vec<Option<&'static str>> {
+    pub(crate) fn obstacles(&self, config: &Config, nodes: &[Arc<Node>]) -> Vec<Option<Obstacle>> {
         plan::obstacles(config, self.keys.public[MAIN], &self.devices[MAIN].view(), nodes)
     }
 
@@ -154,6 +155,7 @@ impl Wireguard {
             wireguard_key: self.keys.public[MAIN].to_string(),
             annotations,
             opt_out: config.options.encrypt_node.then(|| config.options.node_encryption_opt_out_labels.clone()),
+            ..Published::default()
         }
     }
 

@@ -46,8 +46,8 @@ pub fn own_claims<'a>(ips: impl IntoIterator<Item = &'a IpAddr>, own: &Own) -> V
 /// The prefixes that a node claims.
 ///
 /// - its addresses: host (1) on our own node, remote-node (6) on any other; the router address of another node lies
-///   behind its tunnel, the others on the underlay. The tunnel may also lead to its internal addresses, but not to external
-///   ones, which a cloud may only translate;
+///   behind its tunnel, the others on the underlay. The tunnel may also lead to its internal addresses, and to the
+///   [external ones that it holds](Node::held_external_ips);
 /// - its health (4) and ingress (8) addresses;
 /// - its pod CIDRs, except on our own node: the family's world identity, behind its tunnel, so that traffic to a pod
 ///   that has no row yet goes to the right node.
@@ -70,12 +70,9 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
     let mut claims = Vec::new();
     for address in &node.addresses {
         let identity = if is_own { NumericIdentity::HOST } else { NumericIdentity::REMOTE_NODE };
-        let endpoint = match address.kind {
-            AddressKind::CiliumInternalIp => tunnel,
-            AddressKind::InternalIp => tunnel.filter(|_| takes_tunnel),
-            _ => None,
-        };
-        let is_on_underlay = tunnel.is_some() && address.kind == AddressKind::InternalIp;
+        let is_at_card = address.kind == AddressKind::InternalIp || node.held_external_ips().any(|ip| ip == address.ip);
+        let endpoint = tunnel.filter(|_| address.kind == AddressKind::CiliumInternalIp || (is_at_card && takes_tunnel));
+        let is_on_underlay = tunnel.is_some() && is_at_card;
         claims.push((Prefix::host(address.ip), Claim { is_on_underlay, ..claim(identity, endpoint, source) }));
     }
     for ip in node.health_ips() {

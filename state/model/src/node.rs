@@ -57,6 +57,9 @@ pub enum AddressKind {
 // === impl Node ===
 
 impl Node {
+    /// The annotation for [`Self::held_external_ips`]. Only nodes that encrypt have it.
+    pub const HELD_EXTERNAL_IPS: &'static str = "causeway/held-external-ips";
+
     /// Creates a node with only a name.
     pub fn new(name: NodeName, cluster: ClusterName, cluster_id: ClusterId) -> Self {
         Self {
@@ -83,6 +86,12 @@ impl Node {
 
     pub fn ips(&self, kind: AddressKind) -> impl Iterator<Item = IpAddr> + '_ {
         self.addresses.iter().filter(move |a| a.kind == kind).map(|a| a.ip)
+    }
+
+    /// The external addresses that it says are on its own devices. Others a router may only translate, also for several nodes.
+    pub fn held_external_ips(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        let held = self.annotations.get(Self::HELD_EXTERNAL_IPS).map_or("", String::as_str);
+        self.ips(AddressKind::ExternalIp).filter(move |ip| held.split(',').any(|text| text.parse() == Ok(*ip)))
     }
 
     pub fn internal_ipv4(&self) -> Option<Ipv4Addr> {

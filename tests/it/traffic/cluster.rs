@@ -151,6 +151,15 @@ impl Cluster {
 
     /// Adds a Service for the pods with a label such as `app=far`. `more` has further fields of its spec, or `annotations`.
     pub(super) fn service(&self, ipv6: bool, label: &str, more: &Value) -> Result<Service> {
+        let service = self.write_service(ipv6, label, more)?;
+        // An agent may write a frontend before its selector has found the backends.
+        let has_backends = !["", "app=nobody"].contains(&label);
+        self.wait_for(&service, |backends| !has_backends || !backends.is_empty())?;
+        Ok(service)
+    }
+
+    /// The same without waiting, for one whose cluster IP not every node serves.
+    pub(super) fn write_service(&self, ipv6: bool, label: &str, more: &Value) -> Result<Service> {
         self.services.update(|number| number + 1);
         let number = self.services.get();
         let at = |v4, v6| if ipv6 { format!("[{v6}{number}]:80") } else { format!("{v4}{number}:80") }.parse();
@@ -177,9 +186,6 @@ impl Cluster {
             }
             None => self.mesh.manifests("east")?.write(&format!("{}.yaml", service.name), &object.to_string())?,
         }
-        // An agent may write a frontend before its selector has found the backends.
-        let has_backends = !["", "app=nobody"].contains(&label);
-        self.wait_for(&service, |backends| !has_backends || !backends.is_empty())?;
         Ok(service)
     }
 

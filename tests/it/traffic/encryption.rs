@@ -1,6 +1,7 @@
 //! Encryption between nodes, judged by a capture on the underlay and by what receivers get.
 
 mod by_hand;
+mod faults;
 mod keys;
 mod life;
 mod seen;
@@ -69,6 +70,8 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
         .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .step("a deleted rule", faults::a_deleted_rule_comes_back)
+        .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
         .step("priority", the_program_goes_before_other_work)
         .step_mut("a peer that is set up as Cilium does", by_hand::wireguard)
         .destructive_step("the doctor and the connectivity test", seen::faults)
@@ -80,6 +83,11 @@ fn wireguard_is_turned_on_and_rotated_in_a_running_mesh() {
     let Some(_machine) = crate::lock_machine("encryption") else { return };
     let folder = tempfile::tempdir().expect("a folder");
     life::run(&Method::Wireguard, folder.path()).unwrap_or_else(|error| panic!("{error:#}"));
+}
+
+#[test]
+fn strict_mode_has_no_clear_phase() {
+    Steps::on(|| Cluster::start(&[])).step_mut("a closed port", faults::strict_mode_meets_a_closed_port).run();
 }
 
 #[test]
@@ -107,7 +115,9 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("DNS proxy", unreadable(dns::is_transparent))
         .in_both_families("HTTP rules", unreadable(http::ways::between_pods))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
-        .in_both_families("fragments", ways::encrypted_fragments_pass)
+        .in_both_families("fragments", unreadable(ways::encrypted_fragments_pass))
+        .step("an external address", ways::an_external_address_is_covered)
+        .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }
 
@@ -144,6 +154,7 @@ fn in_guest_ipsec_covers_native_routing() {
         .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 77))
         .in_both_families("node ports", ways::node_ports)
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .step_mut("lost states", faults::lost_states_get_new_keys)
         .run();
 }
 
@@ -162,7 +173,9 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("a proxy to a node", unreadable(ways::a_proxy_reaches_a_node))
     .in_both_families("forged packets", ways::forged_packets_are_dropped)
     .in_both_families("unknown pods", ways::unknown_pods_get_nothing)
-    .in_both_families("fragments", ways::encrypted_fragments_pass)
+    .in_both_families("fragments", unreadable(ways::encrypted_fragments_pass))
+    .in_both_families("backends on nodes", unreadable(outside::host_backends))
+    .step("an external address", ways::an_external_address_is_covered)
     .run();
 }
 

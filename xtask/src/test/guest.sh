@@ -42,7 +42,8 @@ cat >"$work/root/init" <<INIT
 #!/bin/busybox sh
 /bin/busybox --install -s /bin
 mount -t proc proc /proc
-for module in /modules/*; do insmod \$module; done
+# Kernels differ in which of the first two needs the other, so what fails is tried once more.
+for module in /modules/* /modules/*; do [ ! -e \$module ] || ! insmod \$module || rm \$module; done
 mount -t virtiofs -o ro host /host
 mount -t tmpfs upper /upper
 mkdir /upper/files /upper/work

@@ -21,6 +21,8 @@ pub(super) struct Keys {
     pub(super) private: [PrivateKey; 2],
     pub(super) public: [PublicKey; 2],
     pub(super) phase: Option<Phase>,
+    /// `CLUSTER/NAME` of the node.
+    owner: String,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -28,6 +30,9 @@ struct Saved {
     version: u32,
     keys: [String; 2],
     rotation: Option<Phase>,
+    /// Release 0.3.0 writes none.
+    #[serde(default)]
+    owner: String,
 }
 
 fn decode(text: &str) -> Option<[u8; 32]> {
@@ -66,18 +71,24 @@ impl PrivateKey {
 }
 
 impl Keys {
-    fn new(private: [PrivateKey; 2], phase: Option<Phase>) -> Self {
-        Self { public: private.each_ref().map(PrivateKey::public), private, phase }
+    fn new(private: [PrivateKey; 2], phase: Option<Phase>, owner: String) -> Self {
+        Self { public: private.each_ref().map(PrivateKey::public), private, phase, owner }
     }
 
-    pub(super) fn read_or_make(file: &Path) -> Result<Self> {
-        let read = match fs::read(file) {
-            Err(error) if error.kind() == io::ErrorKind::NotFound => {
-                return Self::new([PrivateKey::random(), PrivateKey::random()], None).save_next(file, None, None);
-            }
-            read => read.map_err(Into::into).and_then(|bytes| Self::parse(&bytes)),
+    /// The keys of another `owner` are replaced: this host may be a clone of that one.
+    pub(super) fn read_or_make(file: &Path, owner: &str) -> Result<Self> {
+        let saved = match fs::read(file) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
+            read => read.map_err(Into::into).and_then(|bytes| Self::parse(&bytes)).map(Some),
         };
-        read.with_context(|| format!("read {}; without that file, the node makes new keys", file.display()))
+        let saved =
+            saved.with_context(|| format!("read {}; without that file, the node makes new keys", file.display()))?;
+        let keys = match saved {
+            Some(keys) if keys.owner == owner => return Ok(keys),
+            Some(keys) if keys.owner.is_empty() => Self { owner: owner.to_owned(), ..keys },
+            _ => Self::new([PrivateKey::random(), PrivateKey::random()], None, owner.to_owned()),
+        };
+        keys.save_next(file, keys.phase, None)
     }
 
     fn parse(bytes: &[u8]) -> Result<Self> {
@@ -85,7 +96,7 @@ impl Keys {
         let saved: Saved = serde_json::from_slice(bytes).ok().context("it is damaged")?;
         ensure!(saved.version == 1, "it has version {}, which is newer than this program", saved.version);
         let [main, spare] = saved.keys.map(|text| decode(&text).map(PrivateKey::new).context("a key is damaged"));
-        Ok(Self::new([main?, spare?], saved.rotation))
+        Ok(Self::new([main?, spare?], saved.rotation, saved.owner))
     }
 
     /// The keys of the next phase, with a new one for the device `replaced`.
@@ -94,10 +105,11 @@ impl Keys {
         if let Some(at) = replaced {
             private[at] = PrivateKey::random();
         }
-        let saved = Saved { version: 1, keys: private.each_ref().map(|key| BASE64.encode(&key.0)), rotation: phase };
+        let keys = private.each_ref().map(|key| BASE64.encode(&key.0));
+        let saved = Saved { version: 1, keys, rotation: phase, owner: self.owner.clone() };
         atomic_file::write(file, serde_json::to_vec(&saved)?, atomic_file::PRIVATE)
             .with_context(|| format!("write {}", file.display()))?;
-        Ok(Self::new(private, phase))
+        Ok(Self::new(private, phase, saved.owner))
     }
 }
 
@@ -118,16 +130,27 @@ mod tests {
     }
 
     #[test]
+    fn a_clone_makes_its_own_keys() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("keys");
+        let key = PrivateKey::random();
+        let text = BASE64.encode(&key.0);
+        fs::write(&file, format!(r#"{{"version":1,"keys":["{text}","{text}"],"rotation":null}}"#)).unwrap();
+        assert_eq!(Keys::read_or_make(&file, "east/a").unwrap().public[0], key.public(), "those of 0.3.0 stay");
+        assert_ne!(Keys::read_or_make(&file, "east/b").unwrap().public[0], key.public());
+    }
+
+    #[test]
     fn keys_are_made_once_and_a_damaged_file_is_never_replaced() {
         let folder = tempfile::tempdir().unwrap();
         let file = folder.path().join("keys");
-        let first = Keys::read_or_make(&file).unwrap();
+        let first = Keys::read_or_make(&file, "east/a").unwrap();
         let next = first.save_next(&file, Some(Phase::Leaving), Some(1)).unwrap();
-        let read = Keys::read_or_make(&file).unwrap();
+        let read = Keys::read_or_make(&file, "east/a").unwrap();
         assert_eq!((read.public, read.phase), ([first.public[0], next.public[1]], Some(Phase::Leaving)));
         assert_ne!(first.public[1], next.public[1]);
         fs::write(&file, r#"{"version":1,"keys":"secret"}"#).unwrap();
-        let error = format!("{:#}", Keys::read_or_make(&file).err().unwrap());
+        let error = format!("{:#}", Keys::read_or_make(&file, "east/a").err().unwrap());
         assert!(error.contains("damaged") && !error.contains("secret"), "{error}");
     }
 }

@@ -13,6 +13,7 @@ use super::key::PublicKey;
 use super::keys_of;
 use super::rotation::Phase;
 use crate::Config;
+use crate::obstacle::Obstacle;
 use crate::peer::Peer;
 
 pub(super) const MAIN: usize = 0;
@@ -36,7 +37,7 @@ pub(super) fn obstacles(
     own: PublicKey,
     main: &View<'_>,
     nodes: &[Arc<Node>],
-) -> Vec<Option<&'static str>> {
+) -> Vec<Option<Obstacle>> {
     let endpoint = |node: &Node| node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
     let keys: Vec<_> = nodes.iter().map(|node| PublicKey::parse(&node.wireguard_pub_key)).collect();
     let rank = |key: &PublicKey, node: &Node| {
@@ -51,11 +52,11 @@ pub(super) fn obstacles(
         }
     }
     let obstacle = |(at, node): (usize, &Arc<Node>)| match keys[at] {
-        None if node.wireguard_pub_key.is_empty() && node.encryption_key != 0 => Some("it uses IPsec"),
-        None if node.wireguard_pub_key.is_empty() => Some("it does not encrypt"),
-        None => Some("its WireGuard key is not 32 bytes in base64"),
-        Some(key) if key == own || owners[&key] != at => Some("another node has the same WireGuard key"),
-        Some(_) => endpoint(node).is_none().then_some("it has no internal address"),
+        None if node.wireguard_pub_key.is_empty() && node.encryption_key != 0 => Some(Obstacle::UsesIpsec),
+        None if node.wireguard_pub_key.is_empty() => Some(Obstacle::DoesNotEncrypt),
+        None => Some(Obstacle::DamagedKey),
+        Some(key) if key == own || owners[&key] != at => Some(Obstacle::DuplicateKey),
+        Some(_) => endpoint(node).is_none().then_some(Obstacle::NoAddress),
     };
     nodes.iter().enumerate().map(obstacle).collect()
 }

@@ -1,4 +1,4 @@
-//! Leads packets into the WireGuard devices, by routing rules and three tables.
+//! Leads packets into the WireGuard devices, by routing rules and tables of its own.
 //!
 //! With routes, the host knows the smaller MTU and chooses a source that the peer accepts, whichever device it would have used.
 
@@ -14,7 +14,7 @@ use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
 use crate::kernel_rows::KernelRows;
 use crate::reconciler::Round;
-use crate::{Config, net};
+use crate::{Config, net, store_ports};
 
 /// The addresses of nodes, for the tunnel and for what pods send them. Its default route takes unknown nodes.
 const NODES: u32 = 2054;
@@ -22,7 +22,9 @@ const NODES: u32 = 2054;
 const PODS: u32 = 2055;
 /// With node encryption: the addresses of nodes, for all packets.
 const HOSTS: u32 = 2056;
-const TABLES: RangeInclusive<u32> = NODES..=HOSTS;
+/// From here on, one table for each of our [store ports](store_ports): the nodes that do not exempt it.
+const LACK_STORE_PORT: u32 = 2057;
+const TABLES: RangeInclusive<u32> = NODES..=LACK_STORE_PORT + store_ports::MOST as u32 - 1;
 const PRIORITIES: RangeInclusive<u32> = 90..=95;
 
 const TCP: u8 = 6;
@@ -61,7 +63,7 @@ impl Routes {
         for (table, destination) in steps.delete {
             netlink.delete_table_route(table, destination)?;
         }
-        let rules = rules(config, round.own);
+        let rules = rules(config, round);
         if self.rules.as_ref() != Some(&rules) {
             netlink.set_rules(&PRIORITIES, &rules)?;
             self.rules = Some(rules);
@@ -89,10 +91,17 @@ fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTr
     };
     for (peer, device) in round.peers.iter().zip(devices) {
         if peer.is_clear() {
-            peer.addresses().for_each(|address| add(NODES, address.into(), None));
+            peer.all_addresses().for_each(|address| add(NODES, address.into(), None));
         } else if peer.is_encrypted() {
-            for table in [NODES].into_iter().chain((peer.limits.sent == Protected::ALL).then_some(HOSTS)) {
-                peer.addresses().for_each(|address| add(table, address.into(), Some(*device)));
+            let mut tables = vec![NODES];
+            if peer.limits.sent == Protected::ALL {
+                tables.push(HOSTS);
+                let of_ports = (LACK_STORE_PORT..).zip(round.store_ports);
+                let lacking = of_ports.filter(|(_, port)| !store_ports::is_published(&peer.node, **port));
+                tables.extend(lacking.map(|(table, _)| table));
+            }
+            for table in tables {
+                peer.all_addresses().for_each(|address| add(table, address.into(), Some(*device)));
             }
             let pods = peer.node.pod_cidrs().filter(|range| config.datapath.native_routing && range.bits() > 0);
             pods.for_each(|range| add(PODS, net(range), Some(*device)));
@@ -104,7 +113,8 @@ fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTr
     routes
 }
 
-fn rules(config: &Config, own: &Node) -> Vec<Rule> {
+fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
+    let own = round.own;
     let (datapath, mut rules) = (&config.datapath, Vec::new());
     for is_ipv6 in sources(config, own).into_iter().flatten().map(|source| source.is_ipv6()) {
         let rule =
@@ -122,12 +132,15 @@ fn rules(config: &Config, own: &Node) -> Vec<Rule> {
         }
         if config.options.encrypt_node {
             rules.push(rule(5, RuleTarget::Nothing));
-            let skip = Rule { protocol: Some(TCP), ..rule(3, RuleTarget::Goto(*PRIORITIES.end())) };
-            for port in datapath.clear_ports.into_iter().filter(|port| *port != 0).map(Some) {
-                rules.extend([
-                    Rule { source_port: port, ..skip.clone() },
-                    Rule { destination_port: port, ..skip.clone() },
-                ]);
+            let both_ways = |port: u16, rule: Rule| {
+                let rule = Rule { protocol: Some(TCP), ..rule };
+                [Rule { source_port: Some(port), ..rule.clone() }, Rule { destination_port: Some(port), ..rule }]
+            };
+            for (table, port) in (LACK_STORE_PORT..).zip(round.store_ports) {
+                rules.extend(both_ways(*port, rule(2, RuleTarget::Table(table))));
+            }
+            for port in datapath.clear_ports.iter().filter(|port| **port != 0).chain(round.store_ports) {
+                rules.extend(both_ways(*port, rule(3, RuleTarget::Goto(*PRIORITIES.end()))));
             }
             rules.push(Rule { without_mark: Some(ENCRYPTED_MARK), ..rule(4, RuleTarget::Table(HOSTS)) });
         }

@@ -1,9 +1,9 @@
 //! The ways between two nodes that encrypt, and the ways past the encryption.
 
-use std::net::{SocketAddr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use testbed::demo::SETTLE;
 use testbed::{Heard, Wiretap, wait_until};
@@ -11,7 +11,7 @@ use testbed::{Heard, Wiretap, wait_until};
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
 use super::super::{both_families, packets, underlay};
-use super::{dropped, host};
+use super::{CONVERGE, dropped, host, restart_with, wait_for_states};
 
 /// Adds to a check that none of its packets is in the clear on the underlay.
 pub(super) fn unreadable(check: fn(&Cluster, bool) -> Result<()>) -> impl Fn(&Cluster, bool) -> Result<()> {
@@ -150,8 +150,65 @@ pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<
         node.run(&format!("ip route replace {} via {}", host(to.ip()), outside.ip(ipv6)))?;
         let receiver = outside.enter(|| UdpSocket::bind(to))?;
         receiver.set_read_timeout(Some(Duration::from_millis(if arrives { 5000 } else { 500 })))?;
-        client.udp(to)?.send(b"secret")?;
-        ensure!(receiver.recv(&mut [0; 6]).is_ok() == arrives, "a datagram to {to} should arrive: {arrives}");
+        for sender in [client, node] {
+            // The node's own socket is told of the drop.
+            sender.udp(to)?.send(b"secret").ok();
+            let has_arrived = receiver.recv(&mut [0; 6]).is_ok();
+            ensure!(has_arrived == arrives, "a datagram from {} to {to} should arrive: {arrives}", sender.netns);
+        }
     }
     Ok(())
+}
+
+/// Regression: a pod's packets to a node's ExternalIP left in the clear, also those for a pod behind a node port there.
+pub(super) fn an_external_address_is_covered(cluster: &Cluster) -> Result<()> {
+    const HELD: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 112);
+    const TRANSLATED: &str = "198.51.100.112";
+    let Cluster { client, nodes: [_, other], mesh, .. } = cluster;
+    other.run(&format!("ip address add {HELD}/24 dev eth0"))?;
+    let addresses = [HELD.to_string(), TRANSLATED.to_owned()].map(|ip| json!({"type": "ExternalIP", "address": ip}));
+    let node =
+        json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "east-2"}, "status": {"addresses": addresses}});
+    mesh.manifests("east")?.write("external.json", &node.to_string())?;
+    let node_port = cluster.service(false, "app=far", &json!({"type": "NodePort"}))?.node_port;
+    let mut plan = mesh.plan.clone();
+    plan.clusters[0].nodes[1].ipv4 = HELD;
+    wait_until("nothing for the address is in the clear", SETTLE * 2, || {
+        let wiretap = Wiretap::start(&plan)?;
+        client.exchange((HELD, node_port).into())?;
+        client.connect((HELD, PORT).into())?.echo()?;
+        let heard = wiretap.stop()?;
+        ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
+        Ok(())
+    })?;
+    // The node would send packets for an address that it does not have back out, in the clear.
+    let record = mesh.stores["east"].etcdctl(&["get", "--print-value-only", "cilium/state/nodes/v1/east/east-2"])?;
+    ensure!(record.contains(TRANSLATED) && record.contains(&format!(r#"held-external-ips":"{HELD}""#)), "{record}");
+    mesh.manifests("east")?.remove("external.json")?;
+    other.run(&format!("ip address del {HELD}/24 dev eth0")).map(drop)
+}
+
+/// Regression: with `--encrypt-node`, two clusters needed each other's keys to read each other's keys.
+pub(super) fn stores_are_reached_without_a_key(cluster: &mut Cluster) -> Result<()> {
+    let takes = |cluster: &Cluster, port: u16, device: &str| {
+        let [node, other] = &cluster.nodes;
+        let _store = other.enter(|| TcpListener::bind(other.at(false, port)))?;
+        wait_until(&format!("port {port} takes {device}"), CONVERGE, || {
+            let there = node.run(&format!("ip route get {} ipproto tcp dport {port}", other.ip(false)))?;
+            let back = other.run(&format!("ip route get {} ipproto tcp sport {port}", node.ip(false)))?;
+            ensure!(there.contains(device) && back.contains(device), "{there}{back}");
+            ensure!(node.failure(other.at(false, port), SETTLE)?.is_none(), "nothing answers");
+            Ok(())
+        })
+    };
+    takes(cluster, 12479, "eth0").context("the default of the API server")?;
+    takes(cluster, 23790, "causeway_wg0").context("control")?;
+    std::fs::write(cluster.mesh.cluster("east")?.mesh.join("west"), "endpoints: [http://192.168.240.99:23790]")?;
+    takes(cluster, 23790, "eth0").context("a port of a client file")?;
+
+    // Such a node, or one of an earlier release, would drop it in the clear.
+    restart_with(&mut cluster.mesh, "east-2", &["--node-encryption-mesh-ports=32379".to_owned()])?;
+    wait_for_states(&cluster.mesh, &["east-1", "east-2"], &["encrypted"])?;
+    takes(cluster, 12479, "causeway_wg0").context("a port that only the client has")?;
+    takes(cluster, 32379, "causeway_wg0").context("a port that only the server has")
 }

@@ -53,7 +53,8 @@ fn ours(mesh: &mut Mesh, batches: &[&[Node]]) -> Result<Vec<f64>> {
     let mut own = Node::new(plan.name.parse()?, "east".parse()?, Default::default());
     own.addresses.push(NodeAddress { kind: AddressKind::InternalIp, ip: plan.ipv4.into() });
     let (state_dir, lib_dir) = (plan.state_dir.clone(), plan.lib_dir.clone());
-    let config = Config { options, own, datapath, pools: Vec::new(), state_dir, lib_dir };
+    let store_ports = tokio::sync::watch::channel(Default::default()).1;
+    let config = Config { options, own, datapath, pools: Vec::new(), store_ports, state_dir, lib_dir };
     Namespace::open(&plan.netns)?.enter(|| {
         let (encryption, (table, nodes)) = (Encryption::prepare(config)?.context("it encrypts")?, statedb::table());
         let add = |batch: &&[Node]| {

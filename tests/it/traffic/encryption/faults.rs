@@ -1,0 +1,87 @@
+//! Mistakes and accidents, none of which may let a packet out in the clear.
+
+use std::time::Duration;
+
+use anyhow::{Context, Result, ensure};
+use serde_json::Value;
+use testbed::demo::SETTLE;
+use testbed::{Wiretap, wait_until};
+
+use super::super::cluster::Cluster;
+use super::super::peer::PORT;
+use super::life::shows;
+use super::{CONVERGE, restart_with, wait_for_states};
+use crate::traffic::drops::Reason;
+
+const NODES: [&str; 2] = ["east-1", "east-2"];
+
+fn pods_talk(cluster: &Cluster, within: Duration) -> Result<()> {
+    wait_until("the pods reach each other", within, || cluster.client.connect(cluster.far.at(false, PORT))?.echo())
+}
+
+/// Regression: the node that was restarted last waited for a handshake in the clear, without end.
+pub(super) fn strict_mode_meets_a_closed_port(cluster: &mut Cluster) -> Result<()> {
+    let wall = "table inet wall { chain in { type filter hook input priority 0; udp dport 51871 drop; }; }";
+    cluster.nodes.iter().try_for_each(|node| node.run(&format!("nft '{wall}'")).map(drop))?;
+    let flags = ["wireguard", "encryption-strict-mode-egress", "encryption-strict-mode-ingress"];
+    let flags = flags.map(|name| format!("--enable-{name}"));
+    NODES.into_iter().try_for_each(|node| restart_with(&mut cluster.mesh, node, &flags))?;
+
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    cluster.client.gets_no_answer(cluster.far.at(false, PORT))?;
+    cluster.far.gets_no_answer(cluster.client.at(false, PORT))?;
+    cluster.nodes.iter().try_for_each(|node| node.run("nft delete table inet wall").map(drop))?;
+    pods_talk(cluster, CONVERGE)?;
+    wiretap.stop()?.check_encrypted()
+}
+
+/// Regression: two nodes with one key took each other for nodes that do not encrypt.
+pub(super) fn a_clone_is_never_reached_in_the_clear(cluster: &mut Cluster) -> Result<()> {
+    let file = |node| anyhow::Ok(cluster.mesh.node(node)?.lib_dir.join("wireguard-keys.json"));
+    let (original, clone) = (file("east-1")?, file("east-2")?);
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    let mut of_0_3: Value = serde_json::from_slice(&std::fs::read(&original)?)?;
+    of_0_3.as_object_mut().and_then(|fields| fields.remove("owner")).context("the file names its node")?;
+    std::fs::write(&clone, of_0_3.to_string())?;
+    restart_with(&mut cluster.mesh, "east-2", &[])?;
+    wait_for_states(&cluster.mesh, &NODES, &["blocked"])?;
+    shows(&cluster.mesh, "east-1", "if it is a clone, remove wireguard-keys.json")?;
+    cluster.client.is_dropped(cluster.far.at(false, PORT), Reason::Unencrypted)?;
+
+    std::fs::copy(&original, &clone)?;
+    restart_with(&mut cluster.mesh, "east-2", &[])?;
+    wait_for_states(&cluster.mesh, &NODES, &["encrypted"]).context("a clone of today makes its own keys")?;
+    pods_talk(cluster, CONVERGE)?;
+    wiretap.stop()?.check_encrypted()
+}
+
+/// Regression: the pods were cut off for up to a minute.
+pub(super) fn a_deleted_rule_comes_back(cluster: &Cluster) -> Result<()> {
+    let node = &cluster.nodes[0];
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    for damage in ["ip rule del priority 90", "ip route flush table 2054"] {
+        node.run(damage)?;
+        pods_talk(cluster, SETTLE).context(damage)?;
+    }
+    wiretap.stop()?.check_encrypted()
+}
+
+/// Regression: new states of IPsec had the former keys, so the other node took their packets for replays.
+pub(super) fn lost_states_get_new_keys(cluster: &mut Cluster) -> Result<()> {
+    let keys = |cluster: &Cluster| cluster.nodes[1].run("ip xfrm state | awk '/aead/ { print $3 }'");
+    for is_agent_down in [false, true] {
+        pods_talk(cluster, CONVERGE)?;
+        let before = keys(cluster)?;
+        if is_agent_down {
+            cluster.mesh.agents.get_mut("east-2").context("an agent")?.stop()?;
+        }
+        cluster.nodes[1].run("ip xfrm state flush")?;
+        if is_agent_down {
+            cluster.mesh.restart(|parts| parts.agents.get_mut("east-2"))?;
+        }
+        pods_talk(cluster, CONVERGE).with_context(|| format!("with the agent down: {is_agent_down}"))?;
+        let now = keys(cluster)?;
+        ensure!(!before.is_empty() && before.lines().all(|key| !now.contains(key)), "a key is used a second time");
+    }
+    Ok(())
+}
