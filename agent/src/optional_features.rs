@@ -89,6 +89,7 @@ fn without_effect(args: &Args) -> impl Iterator<Item = (&'static str, &'static s
         ("enable-bbr-hostns-only", bandwidth.enable_bbr_hostns_only, ("enable-bbr", bandwidth.enable_bbr)),
         ("wireguard-persistent-keepalive", !encryption.wireguard_persistent_keepalive.is_zero(), wireguard),
         ("wireguard-program", encryption.wireguard_program != Path::new("wireguard-go"), wireguard),
+        ("node-encryption-mesh-ports", encryption.node_encryption_mesh_ports != [12479], either),
         ("ipsec-key-file", encryption.ipsec_key_file.is_some(), ipsec),
         ("enable-ipsec-key-watcher", !encryption.enable_ipsec_key_watcher, ipsec),
         ("ipsec-key-rotation-duration", encryption.ipsec_key_rotation_duration.as_secs() != 300, ipsec),

@@ -91,6 +91,16 @@ pub(super) fn prepare(
 fn is_free(port: u16) -> bool {
     let is_taken =
         |bound: std::io::Result<TcpListener>| bound.is_err_and(|error| error.kind() == std::io::ErrorKind::AddrInUse);
-    !is_taken(TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))
+    model::node_service_at(port).is_none()
+        && !is_taken(TcpListener::bind((Ipv4Addr::UNSPECIFIED, port)))
         && !is_taken(TcpListener::bind((Ipv6Addr::UNSPECIFIED, port)))
+}
+
+#[cfg(test)]
+mod tests {
+    /// Regression: a kubelet that was down did not get its port back.
+    #[test]
+    fn the_ports_of_the_nodes_services_are_never_free() {
+        assert!(![10248, 10250, 10256, 12379].into_iter().any(super::is_free));
+    }
 }

@@ -9,11 +9,15 @@ use std::{
 
 use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject};
 use x509_parser::prelude::{ASN1Time, ExtendedKeyUsage, FromDer, X509Certificate, X509Version};
+use x509_parser::public_key::PublicKey;
 
 use crate::{CertificateError, Details, Purpose};
 
 /// Size limit for a file. Certificate chains are much smaller.
 const MAX_FILE: u64 = 1 << 20;
+/// The weakest keys that Envoy takes.
+const MIN_RSA_BITS: usize = 2048;
+const MIN_CURVE_BITS: usize = 256;
 
 /// A certificate with its chain, and its key.
 #[derive(Debug)]
@@ -98,20 +102,43 @@ impl Pair {
     }
 }
 
-/// Checks a chain and its key for another program, which may know more kinds of keys, and serves one that has expired.
+/// Checks a chain and its key for Envoy, which knows more kinds of keys, and serves one that has expired.
 ///
 /// # Errors
-/// If either cannot be read, or they are known not to belong together. The paths are only for messages.
+/// If either cannot be read, the key is too weak, or they do not belong together. The paths are only for messages.
 pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &str)) -> Result<(), CertificateError> {
     let (chain, key_der) = (certificates(cert, cert_text)?, private_key(key, key_text)?);
-    parse(cert, &chain[0])?;
-    let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der);
-    match signer.map(|signer| rustls::sign::CertifiedKey::new(chain, signer).keys_match()) {
-        Ok(Err(rustls::Error::InconsistentKeys(rustls::InconsistentKeys::KeyMismatch))) => {
-            Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() })
+    let leaf = parse(cert, &chain[0])?;
+    let unusable = |why: &str| {
+        let (subject, why) = (leaf.subject().to_string(), why.to_owned());
+        CertificateError::Unusable { path: cert.to_owned(), subject, why }
+    };
+    let public = leaf.public_key().parsed().map_err(|_| unusable("its public key is damaged"))?;
+    let public_part = match &public {
+        PublicKey::RSA(rsa) if rsa.key_size() < MIN_RSA_BITS => return Err(unusable("RSA needs 2048 bits or more")),
+        PublicKey::RSA(rsa) => Some(rsa.modulus),
+        PublicKey::EC(point) if point.key_size() < MIN_CURVE_BITS => {
+            return Err(unusable("its curve is none of P-256, P-384 and P-521"));
         }
-        _ => Ok(()),
-    }
+        PublicKey::EC(point) => Some(point.data()),
+        _ => None,
+    };
+    // Private keys repeat their public part, which tells enough of those that cannot be loaded here.
+    let repeats = |part: &[u8]| key_der.secret_der().windows(part.len().max(1)).any(|it| it == part);
+    let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der.clone_key());
+    let is_mismatch = match signer {
+        Ok(signer) => signer.public_key().is_some_and(|of_key| *of_key != *leaf.public_key().raw),
+        Err(_) => !public_part.is_some_and(repeats),
+    };
+    if is_mismatch { Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() }) } else { Ok(()) }
+}
+
+/// Checks authorities for Envoy, which passes over those that have expired.
+///
+/// # Errors
+/// If there is none, or one cannot be read. The path is only for messages.
+pub fn check_bundle(path: &Path, text: &str) -> Result<(), CertificateError> {
+    certificates(path, text).map(drop)
 }
 
 // === impl Authorities ===

@@ -17,6 +17,6 @@ mod refusals;
 
 pub use details::Details;
 pub use error::CertificateError;
-pub use files::{Authorities, Pair, check_pair, details, revocations, usage_of, without_mark};
+pub use files::{Authorities, Pair, check_bundle, check_pair, details, revocations, usage_of, without_mark};
 pub use purpose::Purpose;
 pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};

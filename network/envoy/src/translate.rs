@@ -3,6 +3,8 @@
 mod chains;
 mod clusters;
 mod config;
+mod dot_segments;
+mod joined_headers;
 mod routes;
 mod tls;
 

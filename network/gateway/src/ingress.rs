@@ -5,7 +5,7 @@ mod hosts;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{EnvoyConfigName, Ingress, PathMatch, SecretName, ServiceName};
+use model::{EnvoyConfigName, Ingress, IngressPath, PathMatch, SecretName, ServiceName};
 use serde_json::Value;
 
 use self::hosts::{Hosts, Path, Tls};
@@ -60,7 +60,8 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
             shared_service.clone()
         } else {
             let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
-            if let Some((port, holder)) = own.host_port.and_then(|port| host_ports.get_key_value(&port)) {
+            let holder = |port| model::node_service_at(port).or(host_ports.get(&port).map(String::as_str));
+            if let Some((port, holder)) = own.host_port.and_then(|port| Some((port, holder(port)?))) {
                 let advice = "choose another in the annotation ingress.cilium.io/host-listener-port";
                 plan.problems
                     .push(problem(format!("it is not served, because the port {port} is for {holder}: {advice}")));
@@ -98,7 +99,8 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
     let (mut problems, mut wanted) = (Vec::new(), Vec::new());
     let hosts = || ingress.paths.iter().map(|path| path.host.clone());
     if ingress.settings.is_passthrough {
-        wanted.extend(ingress.paths.iter().map(|path| (path.host.clone(), Tls::Passed(path.backend.clone()))));
+        let passed = |path: &IngressPath| Tls::Passed((!ingress.settings.is_closed).then(|| path.backend.clone()));
+        wanted.extend(ingress.paths.iter().map(|path| (path.host.clone(), passed(path))));
     }
     for tls in ingress.tls.iter().filter(|_| !ingress.settings.is_passthrough) {
         let Some(secret) = tls.secret.clone().or_else(|| options.default_secret()) else {
@@ -114,13 +116,18 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
         wanted.extend(names.into_iter().map(|name| (name, Tls::Terminated(secret.clone()))));
     }
     for (host, tls) in &wanted {
-        let first = listener.tls.entry(host.clone()).or_insert_with(|| tls.clone());
-        // Several namespaces often have a copy of one certificate.
-        if first != tls && (matches!(first, Tls::Passed(_)) || matches!(tls, Tls::Passed(_))) {
-            problems.push(format!(
-                "TLS for {} is taken by an earlier rule or Ingress",
-                host.as_deref().unwrap_or("all hosts")
-            ));
+        let is_of_other = listener.owners.get(host).is_some_and(|owner| *owner != ingress.namespace);
+        let is_taken = if is_of_other && !listener.tls.contains_key(host) {
+            // The owner's certificate for a wider name goes on serving it.
+            ingress.settings.is_passthrough
+        } else {
+            let first = listener.tls.entry(host.clone()).or_insert_with(|| tls.clone());
+            // Several namespaces often have a copy of one certificate.
+            first != tls && (matches!(first, Tls::Passed(_)) || matches!(tls, Tls::Passed(_)))
+        };
+        if is_taken {
+            let host = host.as_deref().unwrap_or("all hosts");
+            problems.push(format!("TLS for {host} is taken by an earlier rule or Ingress"));
         }
     }
     if ingress.settings.is_passthrough {
@@ -130,6 +137,9 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
         let wildcard = host.as_ref().and_then(|host| Some(format!("*.{}", host.split_once('.')?.1)));
         wanted.iter().any(|(name, _)| name == host || name.is_none() || *name == wildcard)
     };
+    for host in hosts().filter(has_certificate) {
+        listener.owners.entry(host).or_insert_with(|| Arc::clone(&ingress.namespace));
+    }
     let mut fallbacks: Vec<_> = hosts().chain([None]).collect();
     fallbacks.sort();
     fallbacks.dedup();
@@ -148,6 +158,7 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
             None => routes.push(Path {
                 path,
                 backend: backend.clone(),
+                is_closed: ingress.settings.is_closed,
                 timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
                 needs_tls: ingress.settings.forces_https.unwrap_or(options.enforce_ingress_https)
                     && has_certificate(host),

@@ -12,6 +12,10 @@ pub struct Options {
     /// Give CiliumEnvoyConfigs to Envoy; Ingress, Gateway API and --loadbalancer-l7 imply it
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_envoy_config: bool,
+    /// The Secrets of other namespaces that the policies of a namespace may use for TLS: NAMESPACE/NAME, NAMESPACE, or `none`
+    /// [default: all but the operator's copies]
+    #[arg(long, value_name = "SECRET,...", value_parser = secrets)]
+    pub envoy_shared_secrets: Option<Box<[String]>>,
     /// Serve Ingresses of the class cilium
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_ingress_controller: bool,
@@ -103,6 +107,15 @@ impl Options {
         }
     }
 
+    /// Whether the policies of all namespaces may use a Secret for TLS. Agents can read more than these.
+    pub fn is_shared(&self, secret: &SecretName) -> bool {
+        let is_in = |namespace: &String| **namespace == *secret.namespace;
+        match &self.envoy_shared_secrets {
+            Some(listed) => listed.iter().any(|entry| is_in(entry) || *entry == secret.to_string()),
+            None => !is_in(&self.ingress_secrets_namespace) && !is_in(&self.api.gateway_api_secrets_namespace),
+        }
+    }
+
     pub(crate) fn default_secret(&self) -> Option<SecretName> {
         SecretName::try_new(self.ingress_default_secret_namespace.as_ref()?, self.ingress_default_secret_name.as_ref()?)
             .ok()
@@ -123,6 +136,14 @@ pub(crate) fn words(list: &str) -> impl Iterator<Item = &str> {
 
 fn ports(list: &str) -> Result<Box<[u16]>, String> {
     words(list).map(|word| word.parse().map_err(|_| format!("{word:?} is no port"))).collect()
+}
+
+fn secrets(list: &str) -> Result<Box<[String]>, String> {
+    let entry = |word: &str| {
+        let (namespace, name) = word.split_once('/').unwrap_or((word, word));
+        SecretName::try_new(namespace, name).map(|_| word.to_owned())
+    };
+    words(list).filter(|_| list != "none").map(entry).collect()
 }
 
 pub(crate) fn labels(list: &str) -> Result<Box<[(String, String)]>, String> {

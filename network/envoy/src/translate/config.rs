@@ -6,7 +6,7 @@ use model::{Direction, EnvoyConfig};
 use serde_json::{Value, json};
 use xds::Fields;
 
-use super::{SO_MARK, SOL_SOCKET, Translation, chains, clusters, filter};
+use super::{SO_MARK, SOL_SOCKET, Translation, chains, clusters, dot_segments, filter};
 use crate::access_log;
 use crate::assignment::Assignment;
 use crate::bootstrap::from_agent;
@@ -23,6 +23,12 @@ pub(super) struct Instance<'a> {
     /// Of its connections to backends.
     pub(super) mark: u32,
     pub(super) keeps_source: bool,
+}
+
+/// Routes that a listener asks for.
+struct UsedRoutes {
+    name: String,
+    normalises_paths: bool,
 }
 
 impl Translation<'_> {
@@ -59,12 +65,17 @@ impl Translation<'_> {
             }
             self.push(kind, &own, resource);
             // Each listener has routes of its own, so that it is known which ones Envoy will ask for.
-            let is_used =
-                |it: &&Value| Kind::of(it) == Some(Kind::Routes) && routes.iter().any(|name| it["name"] == **name);
-            for mut resource in all.iter().filter(is_used).cloned() {
-                let name = format!("{own}/{}", resource["name"].as_str().unwrap_or_default());
-                self.localise(instance, &all, &own, &mut resource);
-                self.push(Kind::Routes, &name, resource);
+            for mut table in all.iter().filter(|it| Kind::of(it) == Some(Kind::Routes)).cloned() {
+                let name = table["name"].as_str().unwrap_or_default().to_owned();
+                let mut uses = routes.iter().filter(|used| used.name == name).peekable();
+                if uses.peek().is_none() {
+                    continue;
+                }
+                self.localise(instance, &all, &own, &mut table);
+                if uses.any(|used| used.normalises_paths) {
+                    dot_segments::refuse_in(&mut table);
+                }
+                self.push(Kind::Routes, &format!("{own}/{name}"), table);
             }
         }
     }
@@ -82,8 +93,12 @@ impl Translation<'_> {
     }
 
     /// Changes what a resource refers to. Returns the routes that it names.
-    fn localise(&mut self, instance: &Instance<'_>, all: &[Value], own: &str, resource: &mut Value) -> Vec<String> {
-        let (mut routes, mut lacks_secret) = (Vec::new(), false);
+    fn localise(&mut self, instance: &Instance<'_>, all: &[Value], own: &str, resource: &mut Value) -> Vec<UsedRoutes> {
+        let mut routes: Vec<UsedRoutes> = Vec::new();
+        let mut lacks_secret = false;
+        // What the filter chains before the present one need.
+        let mut earlier_routes = 0;
+        let mut earlier_resources = self.resources.len();
         let direction = if instance.keeps_source { Direction::Egress } else { Direction::Ingress };
         let walked = xds::walk(resource, &mut |message, _, fields| {
             if let Some(Value::String(cluster)) = xds::cluster_field(message).and_then(|field| fields.get_mut(field)) {
@@ -95,22 +110,35 @@ impl Translation<'_> {
                     fields.extend(fields_of(
                         json!({"route_config_name": format!("{own}/{name}"), "config_source": from_agent()}),
                     ));
-                    routes.push(name);
+                    routes.push(UsedRoutes { name, normalises_paths: false });
                 }
-                "HttpConnectionManager" if self.settings.logs => {
-                    list(fields, "access_log").push(access_log::of_config(direction))
+                "HttpConnectionManager" => {
+                    if self.settings.logs {
+                        list(fields, "access_log").push(access_log::of_config(direction));
+                    }
+                    if fields.get("normalize_path").is_some_and(|it| it == true) {
+                        fields.get_mut("route_config").into_iter().for_each(dot_segments::refuse_in);
+                        let named = routes.last_mut().filter(|_| fields.contains_key("rds"));
+                        named.into_iter().for_each(|used| used.normalises_paths = true);
+                    }
                 }
                 // Inline routes would be refused if they came before their clusters.
                 "RouteConfiguration" => drop(fields.insert("validate_clusters".to_owned(), false.into())),
                 "CommonTlsContext" | "CommonTlsContext.CombinedCertificateValidationContext" => {
                     lacks_secret |= !self.localise_secrets(instance, all, fields);
                 }
-                // Without its match, its clients would get another chain, which may ask less of them.
-                "FilterChain" if std::mem::take(&mut lacks_secret) => {
-                    fields.retain(|field, _| field == "filter_chain_match" || field == "name")
-                }
-                "FilterChain" if self.is_of_rule() && !list(fields, "filters").is_empty() => {
-                    list(fields, "filters").insert(0, chains::set_destination());
+                "FilterChain" => {
+                    if std::mem::take(&mut lacks_secret) {
+                        // Without its match, its clients would get another chain, which may ask less of them.
+                        fields.retain(|field, _| field == "filter_chain_match" || field == "name");
+                        // Envoy would never ask for these, and each later change would wait for that.
+                        routes.truncate(earlier_routes);
+                        self.resources.truncate(earlier_resources);
+                    } else if self.is_of_rule() && !list(fields, "filters").is_empty() {
+                        list(fields, "filters").insert(0, chains::set_destination());
+                    }
+                    earlier_routes = routes.len();
+                    earlier_resources = self.resources.len();
                 }
                 _ => {}
             }

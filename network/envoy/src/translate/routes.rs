@@ -4,7 +4,7 @@ use model::{HeaderMatch, HttpRule, Mismatch, ProxyRules};
 use serde_json::{Value, json};
 use tables::PolicyListener;
 
-use super::{Translation, chains};
+use super::{Translation, chains, joined_headers};
 use crate::access_log::{ALLOWED, AUDITED, DENIED};
 use crate::resource::{Kind, Resource};
 
@@ -141,5 +141,5 @@ fn with_connect(route: Value) -> [Value; 2] {
 }
 
 fn resource(name: &str, routes: Vec<Value>) -> Resource {
-    Resource::new(Kind::Routes, name, json!({"virtual_hosts": [{"name": "all", "domains": ["*"], "routes": routes}]}))
+    Resource::new(Kind::Routes, name, json!({"virtual_hosts": [joined_headers::virtual_host(routes)]}))
 }

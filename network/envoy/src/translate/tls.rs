@@ -2,6 +2,7 @@
 
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
+use certificates::CertificateError;
 use model::{EnvoyConfigName, SecretName, TlsSecret};
 use serde_json::{Value, json};
 
@@ -65,14 +66,21 @@ impl Translation<'_> {
 
     fn certificate(&mut self, tls: &TlsSecret) -> Option<Value> {
         let keys = [tls.certificate.as_deref().unwrap_or("tls.crt"), tls.private_key.as_deref().unwrap_or("tls.key")];
-        let [chain, key] = keys.map(|key| self.inline(&tls.secret, key));
-        let fields = json!({"tls_certificate": {"certificate_chain": chain?, "private_key": key?}});
+        let [chain, key] = keys.map(|key| self.value(&tls.secret, Some(key)));
+        let (chain, key) = (chain?, key?);
+        let [chain_text, key_text] = [&chain, &key].map(|bytes| String::from_utf8_lossy(bytes));
+        let checked = certificates::check_pair((keys[0].as_ref(), &chain_text), (keys[1].as_ref(), &key_text));
+        self.take_if_usable(&tls.secret, checked)?;
+        let fields = json!({"tls_certificate": {"certificate_chain": inline(&chain), "private_key": inline(&key)}});
         Some(self.secret(&tls.secret, &keys.join("+"), fields))
     }
 
     fn authority(&mut self, tls: &TlsSecret) -> Option<Value> {
         let key = tls.trusted_ca.as_deref().unwrap_or(CA);
-        let fields = json!({"validation_context": {"trusted_ca": self.inline(&tls.secret, key)?}});
+        let bundle = self.value(&tls.secret, Some(key))?;
+        let checked = certificates::check_bundle(key.as_ref(), &String::from_utf8_lossy(&bundle));
+        self.take_if_usable(&tls.secret, checked)?;
+        let fields = json!({"validation_context": {"trusted_ca": inline(&bundle)}});
         Some(self.secret(&tls.secret, key, fields))
     }
 
@@ -83,8 +91,9 @@ impl Translation<'_> {
         json!({"name": name, "sds_config": from_agent()})
     }
 
-    fn inline(&mut self, name: &SecretName, key: &str) -> Option<Value> {
-        Some(json!({"inline_bytes": BASE64_STANDARD.encode(self.value(name, Some(key))?)}))
+    /// Envoy would refuse every listener that names a Secret which it cannot use, and a listener may serve many namespaces.
+    fn take_if_usable(&mut self, name: &SecretName, checked: Result<(), CertificateError>) -> Option<()> {
+        checked.map_err(|error| self.problems.push(format!("cannot use the Secret {name}: {error}"))).ok()
     }
 
     fn value(&mut self, name: &SecretName, key: Option<&str>) -> Option<Vec<u8>> {
@@ -107,4 +116,8 @@ impl Translation<'_> {
             self.resources.push(resource);
         }
     }
+}
+
+fn inline(bytes: &[u8]) -> Value {
+    json!({"inline_bytes": BASE64_STANDARD.encode(bytes)})
 }

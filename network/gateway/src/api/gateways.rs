@@ -137,6 +137,9 @@ impl<'a> Gateway<'a> {
             if protocol == Protocol::Udp {
                 entry.mode =
                     Err(Fault::new("UnsupportedProtocol", "UDP needs a load balancer, and not the host's network"));
+            } else if let Some(service) = model::node_service_at(port) {
+                entry.mode =
+                    Err(Fault::new("PortUnavailable", format!("the port {port} of the nodes is for {service}")));
             } else if let holder = *holders.entry(port).or_insert(self.meta)
                 && !std::ptr::eq(holder, self.meta)
             {

@@ -22,6 +22,8 @@ pub(super) struct Hosts {
     pub(super) paths: BTreeMap<Option<String>, Vec<Path>>,
     /// By server name; `None` for all others.
     pub(super) tls: BTreeMap<Option<String>, Tls>,
+    /// The namespace of the oldest Ingress that serves a host with a certificate, also with one for a wider name.
+    pub(super) owners: BTreeMap<Option<String>, Arc<str>>,
     /// The port on the host's network.
     pub(super) host_port: Option<u16>,
     pub(super) settings: Settings,
@@ -32,6 +34,7 @@ pub(super) struct Path {
     /// `None` for what no other matches.
     pub(super) path: Option<PathMatch>,
     pub(super) backend: ServiceRef,
+    pub(super) is_closed: bool,
     /// Zero for none.
     pub(super) timeout: Duration,
     /// Whether a request without TLS is redirected.
@@ -41,7 +44,8 @@ pub(super) struct Path {
 #[derive(Debug, Clone, PartialEq)]
 pub(super) enum Tls {
     Terminated(SecretName),
-    Passed(ServiceRef),
+    /// Without a backend, connections are closed.
+    Passed(Option<ServiceRef>),
 }
 
 impl Hosts {
@@ -54,7 +58,8 @@ impl Hosts {
                     let tls = Termination { certificates: vec![secret.clone()], offers_http2: true, clients: None };
                     (Some(tls), Serves::Requests(SECURE.to_owned()))
                 }
-                Tls::Passed(backend) => (None, Serves::Connections(Weighted::only(backend, Protocol::OfClient))),
+                Tls::Passed(None) => (None, Serves::Nothing),
+                Tls::Passed(Some(backend)) => (None, Serves::Connections(Weighted::only(backend, Protocol::OfClient))),
             };
             Chain { accepts: Accepts::Tls(host.clone()), tls, serves, owner: None }
         });
@@ -109,6 +114,7 @@ impl Path {
             failure: 500,
         };
         match (is_secure, self.needs_tls) {
+            _ if self.is_closed => vec![route(false, Action::Respond(403))],
             (false, true) => vec![route(false, Action::ToHttps)],
             (false, false) => vec![route(false, to(Protocol::OfClient))],
             (true, _) => vec![route(true, to(Protocol::OfClient)), route(false, to(Protocol::Http1))],

@@ -29,6 +29,9 @@ const HOSTS: [Pattern; 2] = [("web", |it| it == "web"), (r"web(:\d+)?", |it| it 
 const SEGMENTS: [&str; 14] =
     ["a", "a", "b", "A", "a.b", "", ".", "..", "%2e%2E", "%61", "a%2Fb", "a\\b", "{id}", "..;"];
 
+/// Of the header. Each part of a list is sent as a line of its own.
+const VALUES: [Option<&str>; 8] = [None, None, Some("1"), Some("1"), Some("2"), Some("2,1"), Some("1,2"), Some("1,1")];
+
 struct Rule {
     parts: [Option<Pattern>; 3],
     /// `Some(None)`: any value.
@@ -58,12 +61,10 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
                 (pick(random, &["GET", "GET", "POST", "PURGE"]), pick(random, &["web", "web", "web:80", "WEB"]));
             let path: String =
                 (0..random.random_range(1..4)).map(|_| format!("/{}", pick(random, &SEGMENTS))).collect();
-            let (path, value) =
-                (path + pick(random, &["", "", "?q=1", "?q=/../"]), pick(random, &[None, Some("1"), Some("2")]));
-            let headers = format!(
-                "host: {host}\ncontent-length: 0{}",
-                value.map(|it| format!("\nX-A: {it}")).unwrap_or_default()
-            );
+            let path = path + pick(random, &["", "", "?q=1", "?q=/../"]);
+            let value = pick(random, &VALUES);
+            let lines: String = value.iter().flat_map(|it| it.split(',')).map(|it| format!("\nX-A: {it}")).collect();
+            let headers = format!("host: {host}\ncontent-length: 0{lines}");
             let mut answer = connection.ask(&format!("{method} {path}\n{headers}"))?;
             if answer.status == 307 {
                 let location = header(&answer.head, "location").context("a redirect has a location")?;

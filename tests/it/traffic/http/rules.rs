@@ -53,6 +53,8 @@ pub(crate) fn headers_are_changed(cluster: &Cluster) -> Result<()> {
     ensure!(got == ["x-add: 100%", "x-add: a", "x-log: a", "x-replace: 100%"], "{got:?}");
     let got = arrives("x-add: 100%\nx-delete: 100%")?;
     ensure!(got == ["x-add: 100%", "x-delete: 100%", "x-replace: 100%"], "{got:?}");
+    let got = arrives("x-add: 100%\nx-delete: a\nx-delete: 100%\nx-replace: a\nx-replace: 100%")?;
+    ensure!(got == ["x-add: 100%", "x-replace: 100%"], "of repeated headers the server gets {got:?}");
     expect(&mut connection, "GET /secret\nx-token: any", 403)?;
     cluster.shows("status", "cannot read the Secret demo/token: there is none")?;
     for value in ["first", "second"] {

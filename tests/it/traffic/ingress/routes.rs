@@ -35,6 +35,10 @@ pub(crate) fn hosts_and_paths(cluster: &Cluster) -> Result<()> {
         ("other", "/a/b?c", "far"),
         ("other", "/a/17", "far"),
         ("other", "/a/../admin", "404"),
+        ("other", "/a/..%2fadmin", "400"),
+        ("other", "/a/b%2F%2e%2E%5C..%2Fadmin", "400"),
+        ("shop.example", "/a/b%2f..", "400"),
+        ("other", "/a/group%2Fproject..git?next=..%2f", "near"),
         ("other", "/%C3%A9(|$)\"<>^`{}[]'*;@", "far"),
         ("other", "/missing", "503"),
         ("other", "/headless", "far"),
@@ -86,8 +90,15 @@ pub(crate) fn shared_ones_add_up_and_a_mistake_stays_with_its_own(cluster: &Clus
     cluster.shows("statedb show alarms", "spec.rules[0].http.paths[0].path: \"/(\" is not a regular expression")?;
     let metadata = json!({"name": "cilium", "annotations": {"ingressclass.kubernetes.io/is-default-class": "true"}});
     objects.push(json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": metadata}));
-    file.change(&objects)?;
+    let mut guarded = shared("guarded", "one.example Prefix /admin near", "2023");
+    guarded["metadata"]["annotations"]["nginx.ingress.kubernetes.io/auth-url"] = "https://login.example".into();
+    file.change(&[&objects[..], &[guarded.clone()]].concat())?;
     gets(&cluster.client, to, "GET /\nhost: three.example", "far")?;
+    gets(&cluster.client, to, "GET /admin\nhost: one.example", "403").context("a login that is missing")?;
+    cluster.shows("statedb show alarms", "add the annotation `causeway/waive: auth-url`")?;
+    guarded["metadata"]["annotations"]["causeway/waive"] = "auth-url".into();
+    file.change(&[&objects[..], &[guarded]].concat())?;
+    gets(&cluster.client, to, "GET /admin\nhost: one.example", "near")?;
     expect(&mut connection, "GET /\nhost: two.example", 404)?;
     let socket = cluster.mesh.node("east-1")?.socket.with_file_name("hubble.sock");
     let filters = "--protocol http --http-status 200 --from-pod demo/far --last 1000";

@@ -16,6 +16,62 @@ pub(super) fn secret(name: &str, chain: &str, key: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": name}, "stringData": data})
 }
 
+/// Each of these mistakes of one namespace harmed the hosts of another.
+pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let authority = Authority::new(folder.path(), vec!["*.shop.example".to_owned(), "new.example".to_owned()])?;
+    let issue = |name| {
+        let (chain, key) = authority.issue(name)?;
+        anyhow::Ok([std::fs::read_to_string(chain)?, std::fs::read_to_string(key)?])
+    };
+    let ([chain, key], [_, other_key]) = (issue("first")?, issue("second")?);
+    let shared = |name: &str, host: &str, certified: &str, secret: &str| {
+        let mut object = ingress(name, &[&format!("{host} Prefix / near")], &[("loadbalancer-mode", "shared")]);
+        object["spec"]["tls"] = json!([{"hosts": [certified], "secretName": secret}]);
+        object["metadata"]["creationTimestamp"] = "2020-01-01T00:00:00Z".into();
+        object
+    };
+    let of_other = |mut object: Value| {
+        object["metadata"]["namespace"] = "other".into();
+        object["metadata"]["creationTimestamp"] = "2021-01-01T00:00:00Z".into();
+        object
+    };
+    let passthrough = [("loadbalancer-mode", "shared"), ("tls-passthrough", "enabled")];
+    let mut objects = vec![
+        secret("good", &chain, &key),
+        shared("wide", "eu.shop.example", "*.shop.example", "good"),
+        shared("wider", "us.shop.example", "*.shop.example", "good"),
+        of_other(ingress("thief", &["eu.shop.example Prefix / far:tls"], &passthrough)),
+        of_other(shared("careless", "us.shop.example", "us.shop.example", "missing")),
+        of_other(secret("unfit", &chain, &other_key)),
+        of_other(shared("unfit", "unfit.example", "unfit.example", "unfit")),
+    ];
+    let file = Objects::new(cluster, "tenants", &objects)?;
+    let ip = addresses(cluster, "kube-system/cilium-ingress", false, 3)?.balancer.context("it has one")?.ip();
+    let answers = |host: &str| {
+        let ca = authority_file(folder.path());
+        let curl = format!("curl -sSf -m 3 --noproxy '*' --cacert {} --resolve {host}:443:{ip}", ca.display());
+        wait_until(&format!("{host} answers"), SETTLE * 2, || cluster.outside.run(&format!("{curl} https://{host}/")))
+    };
+    answers("eu.shop.example")?;
+    answers("us.shop.example")?;
+    cluster.shows("statedb show alarms", "Ingress other/thief: TLS for eu.shop.example is taken")?;
+    cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
+    objects.push(of_other(shared("unfit-too", "www.unfit.example", "www.unfit.example", "unfit")));
+    objects.push(shared("new", "new.example", "new.example", "good"));
+    file.change(&objects)?;
+    answers("new.example")?;
+
+    // Envoy never asked for the routes of a host without its Secret, and every new rule of the node waited 5 s for that.
+    let mut waiting = ingress("waiting", &["late.example Prefix / near"], &[]);
+    waiting["spec"]["tls"] = json!([{"hosts": ["late.example"], "secretName": "missing"}]);
+    file.change(&[waiting])?;
+    cluster.shows("envoy config routes", "cilium-ingress-demo-waiting/listener/listener-insecure")?;
+    let routes = cluster.causeway("envoy config routes")?;
+    ensure!(!routes.contains("cilium-ingress-demo-waiting/listener/listener-secure"), "{routes}");
+    Ok(())
+}
+
 /// cilium/cilium#31242 is passthrough beside others, and #35043 one host with two Secrets.
 pub(crate) fn is_ended_or_passed_on(cluster: &Cluster) -> Result<()> {
     let folder = tempfile::tempdir()?;
@@ -67,7 +123,7 @@ pub(crate) fn is_ended_or_passed_on(cluster: &Cluster) -> Result<()> {
     ["late.example", "broken.example", "unknown.example"]
         .iter()
         .try_for_each(|host| says(&ours, host, "curl: (35)"))?;
-    cluster.shows("statedb show alarms", "Envoy refuses the secret")?;
+    cluster.shows("statedb show alarms", "cannot use the Secret demo/broken")?;
     let redirect = gets(&cluster.outside, to, "GET /a?b\nhost: shop.example", "301")?;
     ensure!(header(&redirect.head, "location") == Some("https://shop.example/a?b"), "{redirect:?}");
     for path in ["/open", "/.well-known/acme-challenge/1"] {

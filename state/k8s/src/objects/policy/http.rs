@@ -40,19 +40,47 @@ fn header_match(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<HeaderM
         Some("REPLACE") => Mismatch::Replace,
         Some(other) => return at.refuse(format!("mismatch {other:?} is none of LOG, ADD, DELETE, REPLACE")),
     };
-    let secret = given.as_ref().map_or(Ok(None), |at| context.tolerate(secret_name(at, context)))?;
-    // Its author could have the value sent to a pod of theirs.
-    let is_foreign = |secret: &SecretName| !context.namespace.is_empty() && *secret.namespace != *context.namespace;
-    if let Some(given) = given.filter(|_| secret.as_ref().is_some_and(is_foreign)) {
-        context.miss(&given, "only a clusterwide policy may take a header from a Secret of another namespace", NOTHING);
-    }
+    let secret = given.as_ref().map_or(Ok(None), |at| secret(at, SecretUse::Header, context))?;
     let name =
         if mismatch == Mismatch::Fail { name.text()? } else { context.tolerate(name.text())?.unwrap_or_default() };
     Ok(HeaderMatch { name: name.to_owned(), value, secret, mismatch })
 }
 
+/// What a policy does with a Secret.
+#[derive(Clone, Copy)]
+pub(super) enum SecretUse {
+    /// Its author could have the value sent to a pod of theirs.
+    Header,
+    /// Its author could pass for the Secret's owner.
+    Tls,
+}
+
+/// Every reference of a policy to a Secret comes here. One that it may not use closes the ports. `None` if an error is tolerated.
+pub(super) fn secret(
+    at: &PathValue<'_>,
+    purpose: SecretUse,
+    context: &mut Context<'_>,
+) -> Result<Option<SecretName>, Refused> {
+    let Some(secret) = context.tolerate(secret_name(at, context))? else { return Ok(None) };
+    if context.namespace.is_empty() || *secret.namespace == *context.namespace {
+        return Ok(Some(secret));
+    }
+    match purpose {
+        SecretUse::Header => {
+            context.miss(at, "only a clusterwide policy may take a header from a Secret of another namespace", NOTHING);
+        }
+        SecretUse::Tls if context.options.gateway.as_ref().is_some_and(|options| !options.is_shared(&secret)) => {
+            let rule =
+                "a Secret of another namespace must be in the Helm value envoy.secrets, or in --envoy-shared-secrets";
+            context.miss(at, rule, NOTHING);
+        }
+        SecretUse::Tls => {}
+    }
+    Ok(Some(secret))
+}
+
 /// The default namespace is that of the policy.
-pub(super) fn secret_name(at: &PathValue<'_>, context: &Context<'_>) -> Result<SecretName, Refused> {
+fn secret_name(at: &PathValue<'_>, context: &Context<'_>) -> Result<SecretName, Refused> {
     let mut fields = at.fields()?;
     let (namespace, name) = (fields.take("namespace"), fields.take("name"));
     fields.finish()?;

@@ -113,16 +113,19 @@ fn listener_ref(at: &PathValue<'_>, context: &Context<'_>) -> Result<ListenerRef
 fn tls(at: &PathValue<'_>, context: &mut Context<'_>) -> Result<Option<TlsSecret>, Refused> {
     let mut fields = at.fields()?;
     let Some(secret) = fields.take("secret") else { return at.refuse("secret is required") };
-    context.tolerate(tls_secret(&secret, fields, context))
+    let Some([certificate, private_key, trusted_ca]) = context.tolerate(keys_in_secret(fields))? else {
+        return Ok(None);
+    };
+    let secret = http::secret(&secret, http::SecretUse::Tls, context)?;
+    Ok(secret.map(|secret| TlsSecret { secret, certificate, private_key, trusted_ca }))
 }
 
-fn tls_secret(secret: &PathValue<'_>, mut fields: Fields<'_>, context: &Context<'_>) -> Result<TlsSecret, Refused> {
+/// Those of the certificate, its private key and the authorities.
+fn keys_in_secret(mut fields: Fields<'_>) -> Result<[Option<String>; 3], Refused> {
     let mut key = |name| fields.take(name).map(|at| at.text().map(str::to_owned)).transpose();
-    let (certificate, private_key, trusted_ca) = (key("certificate")?, key("privateKey")?, key("trustedCA")?);
-    let [certificate, private_key, trusted_ca] =
-        [certificate, private_key, trusted_ca].map(|key| key.filter(|key| !key.is_empty()));
+    let keys = [key("certificate")?, key("privateKey")?, key("trustedCA")?];
     fields.finish()?;
-    Ok(TlsSecret { secret: http::secret_name(secret, context)?, certificate, private_key, trusted_ca })
+    Ok(keys.map(|key| key.filter(|key| !key.is_empty())))
 }
 
 fn rules(at: &PathValue<'_>, ports: &[Port<'_>], context: &mut Context<'_>) -> Result<Option<Requests>, Refused> {

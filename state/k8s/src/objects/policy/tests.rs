@@ -14,13 +14,16 @@ fn with_remarks(spec: &str) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
 }
 
 fn with_defaults(spec: &str, defaults: Defaults) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
+    with_options(spec, &ParseOptions { defaults, ..ParseOptions::test() })
+}
+
+fn with_options(spec: &str, options: &ParseOptions) -> Result<(Vec<Arc<Rule>>, Vec<Remark>), String> {
     let text = format!(
         "apiVersion: cilium.io/v2\nkind: CiliumNetworkPolicy\nmetadata: {{name: p, namespace: shop}}\nspec:\n{spec}"
     );
     let reading = crate::read(&"p.yaml".into(), &crate::Text { text, is_whole: true });
     let key = ObjectKey { kind: "CiliumNetworkPolicy", namespace: "shop".into(), name: "p".into() };
-    super::parse(&reading.documents[0], &key, &ParseOptions { defaults, ..ParseOptions::test() })
-        .map_err(|refused| refused.to_string())
+    super::parse(&reading.documents[0], &key, options).map_err(|refused| refused.to_string())
 }
 
 #[track_caller]
@@ -236,6 +239,25 @@ fn only_a_node_selector_makes_a_rule_one_for_nodes() {
     };
     assert!(is_for_nodes("nodeSelector"));
     assert!(!is_for_nodes("endpointSelector"));
+}
+
+/// Regression: any namespace could end TLS with the operator's copy of another's key.
+#[test]
+fn a_secret_of_another_namespace_must_be_shared() {
+    let opens = |shared: Option<&[&str]>, field: &str, namespace: &str| {
+        let envoy_shared_secrets = shared.map(|list| list.iter().map(ToString::to_string).collect());
+        let gateway = Some(gateway::Options { envoy_shared_secrets, ..gateway::Options::default() });
+        let tls = format!("{field}: {{secret: {{namespace: '{namespace}', name: site}}}}");
+        let spec = format!("{SUBJECT}  egress: [{{toPorts: [{{ports: [{{port: '443', protocol: TCP}}], {tls}}}]}}]");
+        let (rules, _) = with_options(&spec, &ParseOptions { gateway, ..ParseOptions::test() }).unwrap();
+        rules[0].missing.is_empty()
+    };
+    for field in ["terminatingTLS", "originatingTLS"] {
+        assert!(opens(None, field, "bank") && !opens(None, field, "causeway-secrets"));
+        assert!(opens(Some(&[]), field, "") && !opens(Some(&[]), field, "kube-system"));
+        assert!(opens(Some(&["bank"]), field, "bank") && opens(Some(&["bank/site"]), field, "bank"));
+        assert!(!opens(Some(&["bank/other"]), field, "bank"));
+    }
 }
 
 /// Regression: an upgrade from 0.2.0 refused such policies, and opened their pods.
