@@ -3,6 +3,7 @@
 //! Cilium's side is `target/peers/interop-cilium` (`tests/interop/cilium-kvstore`). Each check prints how many objects
 //! of each kind it compared. It also has a counter-check: one modified value, which must make it fail.
 
+mod annotations;
 mod exported;
 mod history;
 mod migration;

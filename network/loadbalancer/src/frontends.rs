@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use model::{
-    Affinity, Backend, BackendState, Exposure, L3n4Addr, NewDefault, PortProto, Protocol, Service, ServicePort, Source,
+    Affinity, Backend, BackendState, ExposedType, Exposure, L3n4Addr, NewDefault, PortProto, Protocol, Service,
+    ServicePort, Source,
 };
 use tables::{BackendSet, Frontend, FrontendKind, Outside, RemoteService, RemoteSlice, SourceRanges};
 
@@ -42,10 +43,11 @@ pub fn frontends<'a>(
     let (backends, exposure) = (PortBackends::new(local.into_iter().chain(&remote)), &service.traits.exposure);
     let ips = if service.wants_address() { given } else { &service.cluster_ips };
     let (mut ports, mut held) = (Vec::new(), 0);
-    for ip in ips.iter().filter(|_| !service.headless) {
+    let is_for_this_node = exposure.only_nodes.as_ref().is_none_or(|nodes| nodes.matches(&here.labels));
+    for ip in ips.iter().filter(|_| !service.headless && is_for_this_node) {
         for port in &service.ports {
             let (every, addresses) = (backends.of(ip.is_ipv4(), port), addresses(exposure, *ip, port, here));
-            let restricted = addresses.values().filter(|kind| **kind == FrontendKind::LoadBalancer).count();
+            let restricted = addresses.values().filter(|kind| is_guarded(exposure, **kind)).count();
             held += addresses.len() * (1 + every.len()) + restricted * exposure.source_ranges.len();
             if held > MAX_HELD {
                 return None;
@@ -142,21 +144,30 @@ fn addresses(
             all.entry(L3n4Addr::new(*ip, number, port.proto)).or_insert(kind);
         }
     };
-    add(FrontendKind::ClusterIp, &[cluster_ip], port.port);
+    if exposure.has(ExposedType::ClusterIp) {
+        add(FrontendKind::ClusterIp, &[cluster_ip], port.port);
+    }
     // For pods beside kube-proxy too, so that policy sees the backend, and the backend the pod.
     if here.serves_outside || here.defaults.have(NewDefault::BalancersBesideKubeProxy) {
-        add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
+        if exposure.has(ExposedType::LoadBalancer) {
+            add(FrontendKind::LoadBalancer, &exposure.load_balancer_ips, port.port);
+        }
         add(FrontendKind::ExternalIp, &exposure.external_ips, port.port);
     }
     let node_port = exposure.node_ports.get(&PortProto::new(port.port, port.proto));
-    if let Some(node_port) = node_port.filter(|_| here.serves_outside) {
+    if let Some(node_port) = node_port.filter(|_| here.serves_outside && exposure.has(ExposedType::NodePort)) {
         add(FrontendKind::NodePort, &here.port_addresses(), *node_port);
     }
     all
 }
 
+/// Whether the source ranges are for this kind of address.
+fn is_guarded(exposure: &Exposure, kind: FrontendKind) -> bool {
+    kind == FrontendKind::LoadBalancer || (kind == FrontendKind::ExternalIp && exposure.guards_external_ips)
+}
+
 fn source_ranges(exposure: &Exposure, frontend: IpAddr, kind: FrontendKind, here: &Location) -> SourceRanges {
-    if kind != FrontendKind::LoadBalancer || exposure.source_ranges.is_empty() {
+    if !is_guarded(exposure, kind) || exposure.source_ranges.is_empty() {
         return SourceRanges::default();
     }
     let listed = SourceRanges { ranges: exposure.source_ranges.clone(), ..SourceRanges::default() };

@@ -2,7 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
-use model::{AddressKind, Backend, Balancing, ClusterName, Defaults, NewDefault, NodeName, Prefix, Source};
+use model::{AddressKind, Backend, Balancing, ClusterName, Defaults, Labels, NewDefault, NodeName, Prefix, Source};
 use statedb::Reader;
 use tables::NodeRow;
 use tokio::sync::watch;
@@ -41,6 +41,8 @@ pub struct Location {
     pub node: String,
     /// The node's zone, if it has one.
     pub zone: Option<String>,
+    /// Its labels.
+    pub labels: Labels,
     /// The ranges of its pods.
     pub pod_cidrs: Vec<Prefix>,
     /// Its own addresses, at which node ports are served.
@@ -82,6 +84,7 @@ impl OwnNode {
         };
         if let Some(NodeRow { node }) = self.nodes.snapshot().get(&self.key).map(|row| &**row) {
             here.zone = node.labels.get(model::ZONE).filter(|zone| !zone.is_empty()).cloned();
+            here.labels = Labels::of_object(&node.labels);
             here.pod_cidrs = node.pod_cidrs().collect();
             here.ips = node.ips(AddressKind::InternalIp).chain(node.ips(AddressKind::ExternalIp)).collect();
         }

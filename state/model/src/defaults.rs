@@ -39,6 +39,8 @@ pub enum NewDefault {
     FlowMapsByProtocol,
     /// A node that publishes no abilities is not taken for one of 0.3.0.
     PublishedAbilitiesOnly,
+    /// Services and Ingresses are closed wherever Cilium or ingress-nginx would close them for their annotations.
+    AskedRestrictions,
 }
 
 // === impl Defaults ===
@@ -98,7 +100,7 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 12] = [
+    pub const ALL: [Self; 13] = [
         Self::AllDevices,
         Self::SourcesByRoute,
         Self::LocalRoutesAreHost,
@@ -111,6 +113,7 @@ impl NewDefault {
         Self::StrictProxyFields,
         Self::FlowMapsByProtocol,
         Self::PublishedAbilitiesOnly,
+        Self::AskedRestrictions,
     ];
 
     pub fn since(self) -> Release {
@@ -126,7 +129,7 @@ impl NewDefault {
             | Self::LimitsForLargePolicies
             | Self::StrictProxyFields
             | Self::FlowMapsByProtocol => Release::V0_3,
-            Self::PublishedAbilitiesOnly => Release::V0_4,
+            Self::PublishedAbilitiesOnly | Self::AskedRestrictions => Release::V0_4,
         }
     }
 }

@@ -2,7 +2,7 @@
 
 use std::{collections::BTreeMap, net::IpAddr};
 
-use crate::{Algorithm, BalancerRequest, ForwardingMode, PortProto, Prefix};
+use crate::{Algorithm, BalancerRequest, ForwardingMode, PortProto, Prefix, Selector};
 
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Exposure {
@@ -13,6 +13,11 @@ pub struct Exposure {
     pub load_balancer_ips: Vec<IpAddr>,
     /// Who may use those; everybody if it is empty.
     pub source_ranges: Vec<Prefix>,
+    pub guards_external_ips: bool,
+    /// `service.cilium.io/type`: it has no addresses of the other types.
+    pub only_type: Option<ExposedType>,
+    /// `service.cilium.io/node` or `node-selector`: other nodes do not serve it at all.
+    pub only_nodes: Option<Selector>,
     /// `externalTrafficPolicy: Local`: a node uses only its own backends, which then see the client's address.
     pub is_local: bool,
     /// Where a node tells load balancers whether it has a backend.
@@ -29,6 +34,14 @@ pub struct Exposure {
     pub mode: Option<ForwardingMode>,
 }
 
+/// A type of a Service's addresses. External IPs belong to none.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExposedType {
+    ClusterIp,
+    NodePort,
+    LoadBalancer,
+}
+
 /// What an operator gives to a Service that lacks it.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Assigned {
@@ -40,6 +53,10 @@ pub struct Assigned {
 }
 
 impl Exposure {
+    pub fn has(&self, kind: ExposedType) -> bool {
+        self.only_type.is_none_or(|only| only == kind)
+    }
+
     pub fn wants_balancer_ips(&self) -> bool {
         self.balancer.as_ref().is_some_and(|request| !request.has_ingress)
     }

@@ -54,6 +54,8 @@ pub struct IngressSettings {
     pub balancer_class: Option<String>,
     pub is_local: bool,
     pub is_passthrough: bool,
+    /// It asks for a guard that is missing. It keeps its hosts and paths, or a wider rule could serve them.
+    pub is_closed: bool,
     pub forces_https: Option<bool>,
     pub timeout: Option<Duration>,
 }

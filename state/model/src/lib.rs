@@ -42,6 +42,7 @@ mod name;
 mod name_pattern;
 mod named_ports;
 mod node;
+mod node_services;
 mod nodes_behind;
 mod peer;
 mod pod;
@@ -79,7 +80,7 @@ pub use envoy_config::{
     EnvoyConfig, EnvoyConfigName, ListenerRef, RequestBalancing, SecretCopies, ServiceRedirect, ServiceRef,
 };
 pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, TraceReason, Verdict};
-pub use exposure::{Assigned, Exposure};
+pub use exposure::{Assigned, ExposedType, Exposure};
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
 pub use given_labels::{GivenLabels, InvalidGivenLabel};
 pub use global_service::{GlobalService, PortMap, ZoneHints};
@@ -99,6 +100,7 @@ pub use name::{EndpointId, InvalidName, NodeName, ServiceName};
 pub use name_pattern::{InvalidNamePattern, NamePattern};
 pub use named_ports::{InvalidNamedPort, NamedPort, NamedPorts};
 pub use node::{AddressKind, Node, NodeAddress, ZONE};
+pub use node_services::node_service_at;
 pub use nodes_behind::NodesBehind;
 pub use peer::{Peer, Reference, Which};
 pub use pod::PodFacts;

@@ -10,7 +10,7 @@ use testbed::demo::SETTLE;
 use testbed::wait_until;
 
 use super::cluster::{Cluster, HOST_PORT};
-use super::peer::{ANSWER, Connection, PORT};
+use super::peer::{ANSWER, Connection, PORT, Peer};
 use crate::traffic::drops::Reason;
 
 /// Rules like kube-proxy's: it masquerades, unless the external traffic policy is Local.
@@ -164,7 +164,39 @@ pub(super) fn load_balancers(cluster: &Cluster, ipv6: bool) -> Result<()> {
     outside.is_dropped(for_pods, Reason::SourceRange)?;
     cluster.client.connect(for_pods)?;
     ensure!(nodes[0].failure(for_pods, ANSWER)? == Some(ErrorKind::PermissionDenied), "the node is admitted");
-    outside.exchange(external).map(drop)
+    outside.is_dropped(external, Reason::SourceRange)?;
+    let unguarded = SocketAddr::new(if ipv6 { "2001:db8::201" } else { "203.0.113.201" }.parse()?, 80);
+    cluster.service(ipv6, "app=far", &json!({"externalIPs": [unguarded.ip()]}))?;
+    outside.exchange(unguarded).map(drop)
+}
+
+/// Regression: none of these annotations had an effect, and a list of denied clients admitted only those.
+pub(super) fn annotations_restrict_services(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, client, nodes, mesh, .. } = cluster;
+    let annotated = |name: &str, value: &str, ranges: &[String]| {
+        let annotations = json!({format!("service.cilium.io/{name}"): value});
+        let spec = json!({"type": "LoadBalancer", "annotations": annotations, "loadBalancerSourceRanges": ranges});
+        cluster.write_service(ipv6, "app=far", &spec)
+    };
+    let answers = |from: &Peer, to| wait_until("the Service answers", SETTLE, || from.connect(to));
+
+    let denying = annotated("src-ranges-policy", "deny", &[ipnet::IpNet::from(outside.ip(ipv6)).to_string()])?;
+    answers(client, denying.balancer)?;
+    outside.is_dropped(denying.balancer, Reason::SourceRange)?;
+
+    let balancer = annotated("type", "LoadBalancer", &[])?;
+    answers(outside, balancer.balancer)?;
+    outside.is_refused(nodes[0].at(ipv6, balancer.node_port))?;
+
+    let labels = json!({"service.cilium.io/node": "edge"});
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "east-2", "labels": labels}});
+    mesh.manifests("east")?.write("edge.json", &node.to_string())?;
+    let at_edge = annotated("node", "edge", &[])?;
+    answers(outside, nodes[1].at(ipv6, at_edge.node_port))?;
+    // The first node has read that Service when it serves a later one.
+    cluster.service(ipv6, "app=far", &json!({}))?;
+    outside.is_refused(nodes[0].at(ipv6, at_edge.node_port))?;
+    mesh.manifests("east")?.remove("edge.json")
 }
 
 pub(super) fn masquerading(cluster: &Cluster, ipv6: bool) -> Result<()> {

@@ -35,7 +35,7 @@ const EDGES: [Uses<'_>; 54] = [
     ("reflector", &["kvstore", "model", "statedb", "tables", "wire"]),
     ("endpoint", &["atomic-file", "model", "statedb", "tables"]),
     ("dns", &["model", "statedb", "tables"]),
-    ("envoy", &["atomic-file", "model", "statedb", "tables", "xds"]),
+    ("envoy", &["atomic-file", "certificates", "model", "statedb", "tables", "xds"]),
     ("health", &["model", "netlink", "statedb", "tables"]),
     ("ipcache", &["model", "statedb", "tables"]),
     ("policy", &["model", "statedb", "tables"]),

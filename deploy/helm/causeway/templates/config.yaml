@@ -30,6 +30,7 @@
   "enable-k8s-networkpolicy" .Values.k8sNetworkPolicy.enabled
   "enable-l7-proxy" .Values.l7Proxy
   "external-envoy-proxy" true
+  "envoy-shared-secrets" (join "," .Values.envoy.secrets | default "none")
   "proxy-prometheus-port" (include "causeway.envoyMetricsPort" .)
   "policy-audit-mode" .Values.policyAuditMode
   "policy-default-local-cluster" .Values.clustermesh.policyDefaultLocalCluster
@@ -148,6 +149,9 @@
   ) }}
   {{- if .nodeEncryption }}
     {{- $_ = set $options "node-encryption-clear-ports" (list 2379 2380 6443 (int $.Values.store.port) (int $.Values.store.peerPort) (int $.Values.k8sServicePort) | compact | uniq | join ",") }}
+    {{- $meshPorts := list (int ($.Values.clustermesh.apiserver.service.nodePort | default 32379)) }}
+    {{- range include "causeway.remoteClusters" $ | fromJson }}{{ $meshPorts = append $meshPorts (int (.port | default 32379)) }}{{ end }}
+    {{- $_ = set $options "node-encryption-mesh-ports" ($meshPorts | uniq | join ",") }}
   {{- end }}
   {{- /* With IPsec, too: the agents then say that it has no effect. */}}
   {{- $_ = set $options "wireguard-program" (ternary "none" "" .wireguard.userspaceFallback) }}

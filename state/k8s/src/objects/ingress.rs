@@ -5,7 +5,7 @@ mod annotations;
 use std::sync::Arc;
 
 use k8s_openapi::api::networking::v1;
-use model::{HttpPattern, Ingress, IngressPath, IngressTls, PathMatch, SecretName, ServiceName, ServiceRef};
+use model::{Defaults, HttpPattern, Ingress, IngressPath, IngressTls, PathMatch, SecretName, ServiceName, ServiceRef};
 use serde_json::Value;
 
 use super::{ObjectKey, metadata};
@@ -30,7 +30,7 @@ pub(super) fn is_default_class(value: &Value) -> bool {
     value["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
 }
 
-pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<(Ingress, Vec<Remark>), Refused> {
+pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, Vec<Remark>), Refused> {
     let object: v1::Ingress = metadata::typed(value)?;
     let mut remarks = metadata::misspelt::<v1::Ingress>(value);
     remarks.extend(unknown::<v1::IngressSpec>(&value["spec"], "spec"));
@@ -42,7 +42,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<(Ingress, Vec<Rema
         created: value["metadata"]["creationTimestamp"].as_str().unwrap_or_default().to_owned(),
         has_class: class_of(value).is_some(),
         labels: object.metadata.labels.unwrap_or_default(),
-        settings: annotations::parse(&annotations, &mut remarks)?,
+        settings: annotations::parse(&annotations, defaults, &mut remarks)?,
         annotations,
         default_backend: spec.default_backend.map(|it| backend(&it, key, "spec.defaultBackend")).transpose()?,
         ..Ingress::default()

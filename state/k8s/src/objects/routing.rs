@@ -33,9 +33,8 @@ pub(super) fn parse(key: &ObjectKey, value: &Value, options: &ParseOptions) -> R
     }
     let (spec, remarks) = match key.kind {
         INGRESS_CLASS => (RoutingSpec::Class { is_default: ingress::is_default_class(value) }, Vec::new()),
-        Ingress::KIND => {
-            ingress::parse(value, key).map(|(ingress, remarks)| (RoutingSpec::Ingress(Arc::new(ingress)), remarks))?
-        }
+        Ingress::KIND => ingress::parse(value, key, options.defaults)
+            .map(|(ingress, remarks)| (RoutingSpec::Ingress(Arc::new(ingress)), remarks))?,
         _ => (RoutingSpec::Config(Arc::new(envoy_config::parse(value, key)?)), Vec::new()),
     };
     let ObjectKey { kind, namespace, name } = key.clone();

@@ -20,6 +20,7 @@ use crate::{Refused, Remark, label};
 mod balancer;
 mod exposure;
 mod requests;
+mod restrictions;
 
 /// Label of Services and EndpointSlices that another proxy handles. Like Cilium, the agent ignores them.
 const OTHER_PROXY: &str = "service.kubernetes.io/service-proxy-name";
@@ -56,7 +57,7 @@ pub(super) fn parse(
     let annotations: BTreeMap<_, _> = object.metadata.annotations.unwrap_or_default();
     let spec = object.spec.unwrap_or_default();
     let mut remarks = misspelt(value);
-    let (exposure, unserved) = exposure::parse(&spec, object.status, &annotations, serves_outside);
+    let (exposure, unserved) = exposure::parse(&spec, object.status, &annotations, options);
     remarks.extend(unserved.into_iter().chain(unknown_words(&spec)));
     // A file does not show the address that a pool gives it.
     let lacks_address =

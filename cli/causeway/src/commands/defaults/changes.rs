@@ -84,6 +84,7 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies
         | NewDefault::StrictProxyFields
+        | NewDefault::AskedRestrictions
         | NewDefault::FlowMapsByProtocol => true,
     }
 }
@@ -129,6 +130,10 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
             "Pods reach the addresses of Cilium's nodes, and of nodes that run 0.3.0 or older, beside the tunnel. Without \
              masquerading, the network must then carry the addresses of pods"
         }
+        NewDefault::AskedRestrictions => {
+            "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \
+             IPs too. Ingresses with ingress-nginx's annotations for logins or source ranges answer 403. Alarms name these objects"
+        }
     }
 }
 
@@ -171,9 +176,12 @@ mod tests {
         let options = json!({"routing-mode": "native", "kube-proxy-replacement": "true"});
         let options: Options = serde_json::from_value(options).unwrap();
         let listed = of_agents(Defaults::V0_2, Defaults::NEWEST, &options);
-        assert_eq!(beginnings(&listed), ["Node", "On", "The", "loadBalancerSourceRanges", "Policies", "A", "The"]);
-        assert!(of_agents(Defaults::V0_3, Defaults::NEWEST, &options).is_empty());
-        assert_eq!(of_agents(Defaults::V0_3, Defaults::NEWEST, &Options::default()).len(), 1);
+        assert_eq!(
+            beginnings(&listed),
+            ["Node", "On", "The", "loadBalancerSourceRanges", "Policies", "A", "The", "Services"]
+        );
+        assert_eq!(beginnings(&of_agents(Defaults::V0_3, Defaults::NEWEST, &options)), ["Services"]);
+        assert_eq!(of_agents(Defaults::V0_3, Defaults::NEWEST, &Options::default()).len(), 2);
 
         let given = json!({"store": {"tls": {"method": "helm"}}});
         let listed = of_chart(Defaults::V0_3, Defaults::NEWEST, &given).unwrap();

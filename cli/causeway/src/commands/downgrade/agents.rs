@@ -200,6 +200,10 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::PublishedAbilitiesOnly => Loss::other(
             "The tunnel leads to the address of every node, also of those that run Cilium or 0.2.0 and serve no node ports there",
         ),
+        NewDefault::AskedRestrictions => Loss::of_security(
+            "Services open with all their types and on all nodes, whatever service.cilium.io/type and /node say, and their external IPs \
+             to all sources. Ingresses with ingress-nginx's annotations for logins or source ranges open to everybody",
+        ),
     };
     Some(loss)
 }
@@ -288,6 +292,6 @@ mod tests {
             Options([("kube-proxy-replacement", "true"), (ENVOY, "true")].map(|(a, b)| (a.into(), b.into())).into());
         assert_eq!(losses(&options, Defaults::V0_3, Defaults::V0_3), []);
         assert!(losses(&options, Defaults::V0_2, Defaults::V0_3).contains(&with(NewDefault::AllDevices)));
-        assert_eq!(losses(&options, Defaults::NEWEST, Defaults::V0_3).len(), 1);
+        assert_eq!(losses(&options, Defaults::NEWEST, Defaults::V0_3).len(), 2);
     }
 }

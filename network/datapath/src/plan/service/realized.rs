@@ -64,7 +64,7 @@ impl Realized {
                 | flag(outside.maglev.is_some(), ServiceFlags::MAGLEV)
                 | flag(outside.returns_directly, ServiceFlags::DIRECT_RETURN)
         });
-        // Only load balancers have source ranges, and they are never redirected.
+        // Only load balancers and external IPs have source ranges, and they are never redirected.
         let listed = ranges.iter().copied().chain(skipped.iter().copied().map(Prefix::host));
         let members = listed.map(|range| (MapId::SourceRanges, addr::range_key(number, range))).collect();
         let mut realized = Self { members, uses, ..Self::default() };

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::IngressSettings;
+use model::{Defaults, IngressSettings, NewDefault};
 
 use crate::{Refused, Remark};
 
@@ -12,13 +12,36 @@ const PREFIXES: [&str; 2] = ["ingress.cilium.io/", "io.cilium.ingress/"];
 /// Envoy refuses routes with a time that it cannot count.
 const MAX_TIMEOUT: Duration = Duration::from_hours(365 * 24);
 const NGINX: &str = "nginx.ingress.kubernetes.io/";
+/// Those that keep clients out.
+const NGINX_GUARDS: [&str; 6] = [
+    "auth-url",
+    "auth-type",
+    "auth-tls-secret",
+    "whitelist-source-range",
+    "allowlist-source-range",
+    "denylist-source-range",
+];
+/// Names those of them without which the Ingress may be served.
+const WAIVE: &str = "causeway/waive";
 
-pub(super) fn parse(all: &BTreeMap<String, String>, remarks: &mut Vec<Remark>) -> Result<IngressSettings, Refused> {
+pub(super) fn parse(
+    all: &BTreeMap<String, String>,
+    defaults: Defaults,
+    remarks: &mut Vec<Remark>,
+) -> Result<IngressSettings, Refused> {
     let mut settings = IngressSettings::default();
     let path = |key: &str| format!("metadata.annotations[{key:?}]");
     let mut remark =
         |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
-    if let Some(key) = all.keys().find(|key| key.starts_with(NGINX)) {
+    let is_waived = |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|it| it.trim() == name));
+    let guard = NGINX_GUARDS.into_iter().find(|name| all.contains_key(&format!("{NGINX}{name}")) && !is_waived(name));
+    if let Some(name) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
+        settings.is_closed = true;
+        let rule = format!(
+            "Causeway lacks this, so all requests get 403. To serve EVERYBODY, add the annotation `{WAIVE}: {name}`"
+        );
+        remark(&format!("{NGINX}{name}"), &rule);
+    } else if let Some(key) = all.keys().find(|key| key.starts_with(NGINX)) {
         remark(key, "the annotations of ingress-nginx have no effect, also those that restrict access");
     }
     let ours = PREFIXES

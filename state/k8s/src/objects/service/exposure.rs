@@ -6,8 +6,8 @@ use std::net::IpAddr;
 use k8s_openapi::api::core::v1::ServiceSpec;
 use model::{Exposure, PortProto};
 
-use super::{ServiceStatus, balancer};
-use crate::{Refused, Remark};
+use super::{ServiceStatus, balancer, restrictions};
+use crate::{ParseOptions, Refused, Remark};
 
 /// The annotation that preceded `spec.loadBalancerSourceRanges`.
 const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
@@ -18,16 +18,20 @@ pub(super) fn parse(
     spec: &ServiceSpec,
     status: Option<ServiceStatus>,
     annotations: &BTreeMap<String, String>,
-    is_served: bool,
+    options: &ParseOptions,
 ) -> (Exposure, Vec<Remark>) {
+    let is_served = options.serves_outside;
     let notice = |path: &str, rule: String| Remark { path: path.to_owned(), rule, degrades: false };
-    let mut exposure = match read(spec, status.as_ref(), annotations) {
-        Ok(exposure) => exposure,
+    let restricted = read(spec, status.as_ref(), annotations).and_then(|mut exposure| {
+        let left_open = restrictions::apply(&mut exposure, annotations, options.defaults)?;
+        Ok((exposure, left_open))
+    });
+    let (mut exposure, mut remarks) = match restricted {
+        Ok(restricted) => restricted,
         Err(Refused { path, rule, .. }) => {
             return (Exposure::default(), vec![notice(&path, format!("{rule}: only the cluster IP is served"))]);
         }
     };
-    let mut remarks = Vec::new();
     let wishes = [
         balancer::request(spec, status.as_ref(), annotations).map(|request| exposure.balancer = request),
         balancer::word(annotations, balancer::ALGORITHM).map(|word| exposure.algorithm = word),

@@ -91,6 +91,7 @@ fn ways_in_from_outside_are_read_and_a_mistake_closes_them() {
         external_ips: Vec::new(),
         load_balancer_ips: vec!["203.0.113.1".parse().unwrap()],
         source_ranges: vec!["192.0.2.0/24".parse().unwrap()],
+        guards_external_ips: true,
         is_local: true,
         health_check_port: Some(30999),
         wants_node_ports: true,
