@@ -1,6 +1,6 @@
 //! `causeway clustermesh access`: grants and revokes the access of another cluster.
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, bail, ensure};
 use bootstrap::Layout;
 use certificates::Purpose;
 use cli_support::output::print;
@@ -9,7 +9,8 @@ use peering::Pki;
 
 use super::access_file::AccessFile;
 use super::api_server;
-use super::host::first_host;
+use super::host::{first_host, member};
+use super::revocation::{self, Revocation};
 
 #[derive(clap::Args)]
 pub(super) struct Args {
@@ -20,21 +21,26 @@ pub(super) struct Args {
     revoke: bool,
 }
 
-pub(super) fn run(layout: &Layout, args: &Args) -> Result<()> {
+pub(super) async fn run(layout: &Layout, args: &Args) -> Result<()> {
+    if args.revoke { revoke(layout, &args.cluster).await } else { admit(layout, &args.cluster) }
+}
+
+async fn revoke(layout: &Layout, cluster: &ClusterName) -> Result<()> {
+    let own = member(layout)?.own.name;
+    match revocation::revoke(layout, &own, cluster).await? {
+        Revocation::HadNoAccess => bail!("cluster {cluster} has no access"),
+        Revocation::Unconfirmed => bail!("no API server of {own} answers: if it has one, run the command on that host"),
+        revocation => revocation.check(&own, cluster)?,
+    }
+    eprintln!("Cluster {cluster} can no longer read {own}. It keeps what it knows until it runs `disconnect`.");
+    Ok(())
+}
+
+fn admit(layout: &Layout, cluster: &ClusterName) -> Result<()> {
     let own = first_host(layout)?.own;
     let is_enabled = api_server::urls(layout)?.is_some();
     ensure!(is_enabled, "cluster {} has no API server yet: run `causeway clustermesh enable`", own.name);
-    let cluster = &args.cluster;
     ensure!(*cluster != own.name, "{cluster} is this host's own cluster: give the name of the other one");
-    if args.revoke {
-        let pki = Pki::of(layout);
-        pki.lock().and_then(|_turn| pki.change_users(|users| users.revoke(cluster)))?;
-        eprintln!(
-            "Cluster {cluster} can no longer read {}. It keeps what it knows until it runs `disconnect`.",
-            own.name
-        );
-        return Ok(());
-    }
     let file = grant(layout, cluster)?;
     eprintln!("warning: this text is a secret: whoever has it can read cluster {}", own.name);
     print(&file.text())
@@ -72,20 +78,16 @@ mod tests {
     fn who_may_read_is_in_the_file_that_the_api_server_follows() {
         let folder = tempfile::tempdir().unwrap();
         let layout = api_server::tests::first_host(&folder);
-        let args = |cluster: &str, revoke| Args { cluster: cluster.parse().unwrap(), revoke };
-        let refused = |args: &Args, part: &str| {
-            let error = run(&layout, args).unwrap_err().to_string();
+        let refused = |cluster: &str, part: &str| {
+            let error = admit(&layout, &cluster.parse().unwrap()).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         };
-        refused(&args("beta", false), "run `causeway clustermesh enable`");
+        refused("beta", "run `causeway clustermesh enable`");
         api_server::tests::enabled(&layout, "alpha", "192.0.2.1".parse().unwrap()).unwrap();
-        refused(&args("alpha", false), "this host's own cluster");
-        refused(&args("beta", true), "cluster beta has no access");
-        run(&layout, &args("beta", false)).unwrap();
-        let users = || bootstrap::files::read(&Pki::of(&layout).users).unwrap().unwrap();
-        assert!(users().contains("name: remote-beta\n"), "{}", users());
-        run(&layout, &args("beta", true)).unwrap();
-        assert!(!users().contains("name: remote-beta\n") && users().contains("remote-beta"), "{}", users());
+        refused("alpha", "this host's own cluster");
+        admit(&layout, &"beta".parse().unwrap()).unwrap();
+        let users = bootstrap::files::read(&Pki::of(&layout).users).unwrap().unwrap();
+        assert!(users.contains("name: remote-beta\n"), "{users}");
     }
 
     /// The printed file passes every check of `connect`.

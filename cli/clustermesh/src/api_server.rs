@@ -17,7 +17,7 @@ use tokio::time::Instant;
 pub(super) use self::setup::urls;
 use self::setup::{address_of, complete, url, write};
 use super::host::first_host;
-use super::{kubernetes, options};
+use super::{kubernetes, options, revocation};
 
 /// The systemd unit, and the name of its configuration file.
 const UNIT: &str = "causeway-apiserver";
@@ -112,13 +112,28 @@ pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Durat
     Ok(Running { urls, unchanged: (was_enabled && was_complete).then_some(status) })
 }
 
-pub(super) fn disable(layout: &Layout) -> Result<()> {
+pub(super) async fn disable(layout: &Layout) -> Result<()> {
+    withdraw_readers(layout).await?;
     print(match stop_serving(layout)? {
         true => {
             "The API server is stopped. Clusters that read this one keep what they know until they run `disconnect`.\n"
         }
         false => "Nothing was changed: `causeway clustermesh enable` did not run here.\n",
     })
+}
+
+/// Stops this host's API server, if it has one, and tells the cluster that nobody reads it.
+///
+/// # Errors
+///
+/// When its unit does not stop.
+pub async fn withdraw_readers(layout: &Layout) -> Result<()> {
+    let (Some(urls), Some(member)) = (urls(layout)?, bootstrap::membership(layout)?) else { return Ok(()) };
+    bootstrap::disable(UNIT)?;
+    if let Err(error) = revocation::forget_api_server(layout, &member.own.name, &urls).await {
+        eprintln!("warning: other hosts still take this API server for one that clusters read: {error:#}");
+    }
+    Ok(())
 }
 
 /// Stops this host's API server, and removes what `enable` wrote. Returns whether there was one.

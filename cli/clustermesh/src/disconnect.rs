@@ -1,25 +1,21 @@
 //! `causeway clustermesh disconnect`: this cluster no longer reads another one, and the other one no longer reads this.
 
-use std::time::{Duration, SystemTime};
-
 use anyhow::{Context, Result, anyhow, bail};
 use api::ClusterMesh;
-use bootstrap::{Layout, Membership};
+use bootstrap::Layout;
 use cli_support::client::Socket;
 use cli_support::output::print;
-use cli_support::retry;
 use kvstore::{Backend, Etcd, Range};
 use model::ClusterName;
 use peering::Pki;
 use tokio::time::timeout as within;
 
+use super::api_server;
 use super::connect::{ANSWERS, own_store};
 use super::host::member;
 use super::kubernetes::{Destinations, Helm};
+use super::revocation::{self, Revocation};
 use super::status::{ask, wait};
-
-/// How long another host waits for the API server to confirm. A cluster need not have one.
-const CONFIRMATION: Duration = Duration::from_secs(3);
 
 #[derive(clap::Args)]
 #[group(id = "disconnect")]
@@ -37,20 +33,32 @@ pub(super) struct Args {
 }
 
 pub(super) async fn run(layout: &Layout, socket: &Socket, name: &ClusterName, args: &Args) -> Result<()> {
-    let Membership { own, is_first, .. } = member(layout)?;
-    let (store, pki, own) = (own_store(layout)?, Pki::of(layout), &own.name);
-    // Before the store is asked: access must end even while that is down.
-    let had_access = match (args.keep_access, is_first) {
-        (true, true) => pki.lock().and_then(|_turn| pki.stop_waiting_for(name)).map(|_| false)?,
-        (true, false) => false,
-        (false, true) => pki.revoke(name, SystemTime::now())?,
-        (false, false) => revoke_from_afar(&store, own, name).await?,
+    let own = &member(layout)?.own.name;
+    let revocation = if args.keep_access {
+        stop_waiting(layout, name)?;
+        None
+    } else {
+        Some(revocation::revoke(layout, own, name).await?)
     };
+    let had_access = revocation == Some(Revocation::Ended);
     if had_access {
         print(&format!(
             "Cluster {name} can no longer read {own}. It keeps what it knows until it runs `disconnect`.\n"
         ))?;
     }
+    let stopped = stop_reading(layout, socket, name, had_access).await;
+    revocation.iter().try_for_each(|revocation| revocation.check(own, name))?;
+    stopped?;
+    if matches!(revocation, None | Some(Revocation::Unconfirmed)) {
+        let revoke = format!("`causeway clustermesh access --revoke {name}` on the host of its API server");
+        print(&format!("{name} may still read {own}: {revoke} ends that.\n"))?;
+    }
+    Ok(())
+}
+
+async fn stop_reading(layout: &Layout, socket: &Socket, name: &ClusterName, had_access: bool) -> Result<()> {
+    let own = &member(layout)?.own.name;
+    let store = own_store(layout)?;
     let connected = connected(&store, own).await?;
     if !connected.iter().any(|there| there == name.as_str()) {
         let client = layout.config.join("mesh").join(name.as_str());
@@ -74,10 +82,15 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, name: &ClusterName, ar
     if ask(socket).await.is_ok() {
         wait(socket, ANSWERS, gone).await?;
     }
-    print(&format!("Cluster {own} no longer reads {name}.\n"))?;
-    if !had_access && (args.keep_access || !is_first) {
-        let revoke = format!("`causeway clustermesh access --revoke {name}` on the first host of {own}");
-        print(&format!("{name} may still read {own}: {revoke} ends that.\n"))?;
+    print(&format!("Cluster {own} no longer reads {name}.\n"))
+}
+
+/// Gives up fetching a certificate that would connect the cluster again.
+fn stop_waiting(layout: &Layout, name: &ClusterName) -> Result<()> {
+    if api_server::urls(layout)?.is_some() {
+        let pki = Pki::of(layout);
+        let _turn = pki.lock()?;
+        pki.stop_waiting_for(name)?;
     }
     Ok(())
 }
@@ -89,19 +102,4 @@ async fn connected(store: &Etcd, own: &ClusterName) -> Result<Vec<String>> {
     let listed = listed.context("this cluster's store does not answer")?.map_err(|error| anyhow!(error.full()))?;
     let connected = listed.kvs.iter().filter(|kv| !kv.value.is_empty());
     Ok(connected.map(|kv| String::from_utf8_lossy(&kv.key[prefix.len()..]).into_owned()).collect())
-}
-
-/// Asks the API server on the first host to end a cluster's access. Returns whether it says that it has.
-async fn revoke_from_afar(store: &Etcd, own: &ClusterName, name: &ClusterName) -> Result<bool> {
-    let key = format!("{}{name}", wire::own::mesh_revocations_prefix(own));
-    let put = within(ANSWERS, store.put(key.clone().into(), Vec::new().into(), None)).await;
-    put.context("this cluster's store does not answer")?.map_err(|error| anyhow!(error.full()))?;
-    let answer = async || {
-        anyhow::Ok(store.range(Range::key(key.clone())).await?.kvs.pop().map(|kv| kv.value).unwrap_or_default())
-    };
-    retry::until(CONFIRMATION, answer, |answer| answer.is_empty().then(String::new)).await.ok();
-    let is_revoked = answer().await? == wire::own::MESH_REVOKED;
-    // Also if nobody has answered: it must not end an access that is given later.
-    store.delete(key.into()).await.map_err(|error| anyhow!(error.full()))?;
-    Ok(is_revoked)
 }

@@ -20,6 +20,7 @@ mod kubernetes;
 mod meet;
 mod options;
 pub mod probe;
+mod revocation;
 mod status;
 mod troubleshoot;
 
@@ -28,7 +29,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use cli_support::view::View;
 
-pub use self::api_server::stop_serving;
+pub use self::api_server::{stop_serving, withdraw_readers};
 pub use self::status::{block, lines};
 
 #[derive(clap::Args)]
@@ -90,7 +91,7 @@ pub async fn run(Args { view, kubernetes: place, command }: Args) -> Result<Exit
         }
         Command::Enable(args) => api_server::enable(&layout, &args).await?,
         Command::Disable(helm) if place.is_given() || helm.is_given() => kubernetes::disable(&place, &helm).await?,
-        Command::Disable(_) => api_server::disable(&layout)?,
+        Command::Disable(_) => api_server::disable(&layout).await?,
         Command::Connect(args) => match &args.file {
             Some(file) if !place.is_given() => connect::run(&layout, socket, file, &args).await?,
             _ => kubernetes::connect(&place, &args).await?,
@@ -104,7 +105,7 @@ pub async fn run(Args { view, kubernetes: place, command }: Args) -> Result<Exit
         Command::Invite(args) => meet::invite(&layout, socket, &args).await?,
         Command::Join(args) => meet::join(&layout, socket, &args).await?,
         Command::Accept(args) => meet::accept(&layout, socket, &args).await?,
-        Command::Access(args) => access::run(&layout, &args)?,
+        Command::Access(args) => access::run(&layout, &args).await?,
         Command::InspectPolicyDefaultLocalCluster(args) => inspect::run(view.output, &place, &args).await?,
         Command::Troubleshoot(args) => return troubleshoot::run(view.output, &place, &args).await,
     }

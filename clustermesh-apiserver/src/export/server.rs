@@ -106,8 +106,14 @@ impl ApiServer {
                 };
                 source::start(tasks, inputs);
                 if let Some((pki, files)) = own_pki {
-                    let store = Arc::clone(&source) as _;
-                    peering::Upkeep { pki, own: own.name.clone(), store, alarms: alarms.clone() }.start(tasks, files);
+                    let upkeep = peering::Upkeep {
+                        pki,
+                        own: own.name.clone(),
+                        store: Arc::clone(&source) as _,
+                        url: store.urls().first().cloned().unwrap_or_default(),
+                        alarms: alarms.clone(),
+                    };
+                    upkeep.start(tasks, files);
                 }
                 Origin::Kvstore(source)
             }

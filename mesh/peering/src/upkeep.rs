@@ -4,6 +4,7 @@
 
 mod fetch;
 mod renew;
+mod revocations;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -11,7 +12,7 @@ use std::time::Duration;
 
 use anyhow::Result;
 use certificates::Details;
-use kvstore::{Backend, Compare, Event, Following, Op, Txn};
+use kvstore::Backend;
 use model::ClusterName;
 use runtime::Tasks;
 use statedb::{Upsert, Writer};
@@ -32,6 +33,8 @@ pub struct Upkeep {
     pub own: ClusterName,
     /// Its store, from which agents learn how to read other clusters.
     pub store: Arc<dyn Backend>,
+    /// The URL at which other clusters read this API server.
+    pub url: String,
     /// Where failures are shown.
     pub alarms: Writer<Alarm>,
 }
@@ -50,28 +53,6 @@ impl Upkeep {
                 runtime::sleep(pause.unwrap_or(LOOK)).await;
             }
         });
-    }
-
-    /// Ends the access of the clusters that `disconnect` has named on other hosts.
-    async fn follow_revocations(self) {
-        let prefix = wire::own::mesh_revocations_prefix(&self.own);
-        let mut following = Following::new(Arc::clone(&self.store), prefix.clone());
-        loop {
-            for event in following.next().await {
-                let (Event::Created(kv) | Event::Modified(kv)) = event else { continue };
-                let name = kv.key.get(prefix.len()..).unwrap_or_default();
-                let Ok(cluster) = ClusterName::try_new(&String::from_utf8_lossy(name)) else { continue };
-                if !kv.value.is_empty() {
-                    continue;
-                }
-                let revoked = self.pki.revoke(&cluster, runtime::wall());
-                let Some(had_access) = self.report(&format!("revocation/{cluster}"), revoked) else { continue };
-                tracing::info!(%cluster, had_access, "ended the access of another cluster");
-                let answer = Op::put(kv.key.clone(), if had_access { wire::own::MESH_REVOKED } else { "none" }, None);
-                // If this fails, `disconnect` says that the other cluster may still read this one.
-                self.store.txn(Txn::when([Compare::ModRevision(kv.key, kv.mod_revision)]).then([answer])).await.ok();
-            }
-        }
     }
 
     /// Raises or ends the alarm of a subject.

@@ -1,8 +1,12 @@
 //! The file of users for the API server: the clusters that may read this one. Functions on text only.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Result, bail};
 use model::ClusterName;
 use serde::{Deserialize, Serialize};
+
+const PREFIX: &str = "remote-";
 
 /// The file of users. The API server ignores `revoked`.
 #[derive(Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +48,12 @@ impl Users {
         self.users.iter().map(|user| user.name.as_str())
     }
 
+    /// The clusters that may read.
+    pub fn clusters(&self) -> BTreeSet<ClusterName> {
+        let cluster = |user: &str| user.strip_prefix(PREFIX)?.split('.').next()?.parse().ok();
+        self.names().filter_map(cluster).collect()
+    }
+
     /// The user of a cluster, if it has one.
     pub fn of(&self, cluster: &ClusterName) -> Option<&str> {
         self.names().find(|name| is_of(name, cluster))
@@ -79,7 +89,7 @@ impl Users {
 
 /// The first user name of a cluster. After a revocation the name ends in `.2`, which no cluster name can contain.
 fn first(cluster: &ClusterName) -> String {
-    format!("remote-{cluster}")
+    format!("{PREFIX}{cluster}")
 }
 
 fn is_of(user: &str, cluster: &ClusterName) -> bool {
@@ -107,7 +117,7 @@ mod tests {
         assert_eq!(users.admit(&cluster("beta")), "remote-beta.2");
         users.revoke(&cluster("beta")).unwrap();
         assert_eq!(users.admit(&cluster("beta")), "remote-beta.3");
-        assert_eq!(users.users.len(), 2, "{users:?}");
+        assert_eq!(users.clusters(), [cluster("beta"), cluster("beta-2")].into());
     }
 
     #[test]

@@ -215,6 +215,22 @@ pub fn mesh_revocations_prefix(cluster: &ClusterName) -> String {
     format!("{}mesh-revocations/", prefix(cluster))
 }
 
+/// For the URL of each API server on plain hosts, the clusters that may read it. No lease, because an API server that is down
+/// serves them again when it returns.
+pub fn mesh_readers_prefix(cluster: &ClusterName) -> String {
+    format!("{}mesh-readers/", prefix(cluster))
+}
+
+/// Encodes cluster names, separated by commas.
+pub fn encode_clusters(clusters: &BTreeSet<ClusterName>) -> Vec<u8> {
+    clusters.iter().map(ClusterName::as_str).collect::<Vec<_>>().join(",").into_bytes()
+}
+
+/// Decodes cluster names; invalid ones are skipped.
+pub fn decode_clusters(value: &[u8]) -> BTreeSet<ClusterName> {
+    String::from_utf8_lossy(value).split(',').filter_map(|name| name.parse().ok()).collect()
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;

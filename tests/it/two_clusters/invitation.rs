@@ -93,6 +93,7 @@ pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
     let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
     are_connected(hosts)?;
     refused(hosts.host("a2")?, "causeway clustermesh disconnect bteta", "was not connected")?;
+    a_server_fails_while_the_api_server_is_down(hosts)?;
     let said = hosts.host("a2")?.run("causeway clustermesh disconnect beta")?;
     ensure!(said.contains("beta can no longer read alpha") && said.contains("alpha no longer reads beta"), "{said}");
     wait_until("beta's open connection has lost its access", Duration::from_secs(5), || {
@@ -106,6 +107,19 @@ pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
     let status = a1.run("causeway clustermesh status")?;
     ensure!(status.contains("0/0 remote clusters ready"), "{status}");
     Ok(())
+}
+
+/// Regression: a second server revoked in its own empty files, and reported success.
+fn a_server_fails_while_the_api_server_is_down(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("causeway token --server | tr ' ' '\\n' | grep -E '^.{65,}$' | head -1 >/mnt/server-token")?;
+    a2.run("causeway join 192.168.50.31 $(cat /mnt/server-token) --server")?;
+    says(a1, "causeway kvstore get --prefix causeway/v1/alpha/mesh-readers/", |keys| keys.contains("beta"))?;
+    a1.run("systemctl stop causeway-apiserver")?;
+    let still = "can STILL read alpha, because the API server at https://192.168.50.31:12479 does not confirm";
+    refused(a2, "causeway clustermesh access --revoke beta", still)?;
+    a1.run("systemctl start causeway-apiserver")?;
+    are_connected(hosts)
 }
 
 fn are_connected(hosts: &Hosts) -> Result<()> {

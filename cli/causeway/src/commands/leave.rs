@@ -77,6 +77,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
              on another host deletes them"
         );
     }
+    if has_other_servers || has_own_etcd {
+        clustermesh_commands::withdraw_readers(&layout).await?;
+    }
     if has_other_servers && let Err(error) = bootstrap::remove_own_member(&layout, &node).await {
         ensure!(
             args.force,
