@@ -27,7 +27,7 @@ use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, controllers, disk_space, dns_proxy, kubernetes, local_addresses, node_events, node_health,
-    nodes_behind, preflight, propagation, readiness, refused_policies, snapshots, store,
+    nodes_behind, option_conflicts, preflight, propagation, readiness, refused_policies, snapshots, store,
 };
 
 /// What every step of the assembly works with.
@@ -194,6 +194,9 @@ fn raise_alarms(base: Base<'_>, datapath_status: watch::Receiver<datapath::Statu
         alarms: tables.alarms.write.clone(),
     };
     tasks.spawn("nodes-behind", nodes_behind::run(behind));
+    let conflicts =
+        option_conflicts::Inputs { own: own.clone(), nodes: tables.nodes.read.clone(), alarms: tables.alarms.write.clone() };
+    tasks.spawn("option-conflicts", option_conflicts::run(conflicts));
     let directories = [args.state_dir.clone(), args.lib_dir.clone()];
     tasks.spawn("disk-alarm", disk_space::watch(directories, tables.alarms.write.clone()));
 }

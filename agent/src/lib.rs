@@ -33,6 +33,7 @@ mod node;
 mod node_events;
 mod node_health;
 mod nodes_behind;
+mod option_conflicts;
 mod optional_features;
 mod own_node;
 mod partial_policies;

@@ -33,6 +33,7 @@ pub(crate) fn own(args: &Args) -> Result<Node> {
     node.boot_id = boot_id.trim().into();
     node.source = Source::Local;
     node.publish_release(args.defaults());
+    node.publish_options(&model::ClusterOptions::of_agent(&args.by_name()?));
     Ok(node)
 }
 

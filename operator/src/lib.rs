@@ -22,6 +22,7 @@
 
 mod args;
 mod cluster_config;
+mod cluster_options;
 mod config;
 mod database;
 mod duties;

@@ -19,7 +19,7 @@ use crate::database::Tables;
 use crate::duties::Duties;
 use crate::leader::Election;
 use crate::{
-    Args, Config, cluster_config, kubernetes, namespaces, remote_clusters, service_imports, services, snapshots,
+    Args, Config, cluster_config, cluster_options, kubernetes, namespaces, remote_clusters, service_imports, services, snapshots,
     unreachable_nodes,
 };
 
@@ -91,6 +91,9 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     }
     let ready = readiness.condition("services and their backends");
     tasks.spawn("services", services::follow(&config, &tables, namespaces, ready));
+
+    let options = cluster_options::keep(config.own.name.clone(), tables.nodes.read.clone(), tables.exports.write.clone());
+    tasks.spawn("cluster-options", options);
 
     let counted = unreachable_nodes::Inputs {
         store: Arc::clone(&cluster.backend),

@@ -107,12 +107,23 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
     headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
     let answer: Answer = ask(address, stream, PATH, &request, &headers).await?;
     let own = answer.check(&token.pin).map_err(unusable)?;
+    check_ipsec_key(layout, &answer).map_err(unusable)?;
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
     staged.reach_store(&answer).await.map_err(unusable)?;
     let address = host.address.or_else(|| other_than_default(local));
     let overrides = Overrides { address, pool: None, features: answer.features };
     staged.install(|| write_membership(layout, &own, &answer, overrides)).map_err(unusable)?;
     Ok(own)
+}
+
+/// The secret of IPsec is the administrator's to hand out.
+fn check_ipsec_key(layout: &Layout, answer: &Answer) -> anyhow::Result<()> {
+    anyhow::ensure!(
+        !answer.options()?.has_ipsec() || crate::options_of(layout, "agent")?.contains_key("ipsec-key-file"),
+        "the cluster encrypts by IPsec: copy its key here, and name the file by ipsec-key-file in {}",
+        layout.process("agent").display()
+    );
+    Ok(())
 }
 
 /// Fetches what a further server needs. Also returns this host's address on the way there.

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 
 use clustermesh::Own;
-use model::{ClusterIdLayout, Prefix};
+use model::{ClusterIdLayout, ClusterOptions, Prefix};
 
 use crate::Layout;
 use crate::accounts::ROOT;
@@ -83,6 +83,12 @@ pub(crate) fn cluster(own: &Own, overrides: Overrides, layout: &Layout) -> Strin
         line(key, "true".to_owned());
     }
     text + &crate::hubble::agent_options(layout)
+}
+
+/// The lines of `cluster.yaml` for the cluster's options. WireGuard itself is one of the [`Features`].
+pub(crate) fn shared(options: &ClusterOptions) -> String {
+    let others = options.iter().filter(|(name, _)| *name != "enable-wireguard");
+    others.map(|(name, value)| format!("{name}: {}\n", quoted(value))).collect()
 }
 
 /// `store-client.yaml`: etcd's format for clients.

@@ -16,6 +16,7 @@
 mod accounts;
 mod address_change;
 mod client;
+mod cluster_options;
 mod config_files;
 mod defaults;
 pub mod files;
@@ -35,6 +36,7 @@ mod units;
 pub use accounts::{keep_users, revoke, share_secrets};
 pub use address_change::{check_store_address, follow_store};
 pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join};
+pub use cluster_options::cluster_options;
 pub use defaults::{lib_dir, remember_defaults, remembered_defaults};
 pub use first_host::{Setup, SetupOptions, set_up};
 pub use layout::Layout;

@@ -101,7 +101,8 @@ pub(crate) fn write_membership(layout: &Layout, own: &Own, answer: &Answer, over
     if defaults != Defaults::NEWEST {
         crate::remember_defaults(layout, defaults)?;
     }
-    files::write(&layout.cluster(), &config_files::cluster(own, overrides, layout), files::PUBLIC)
+    let options = config_files::cluster(own, overrides, layout) + &config_files::shared(&answer.options()?);
+    files::write(&layout.cluster(), &options, files::PUBLIC)
 }
 
 /// Writes the folders and option files that a package would have installed, unless they exist.

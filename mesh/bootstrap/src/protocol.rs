@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use certificates::authority::fingerprint;
 use clustermesh::Own;
-use model::{ClusterId, ClusterIdLayout, ClusterName, Defaults};
+use model::{ClusterId, ClusterIdLayout, ClusterName, ClusterOptions, Defaults};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use serde::{Deserialize, Serialize};
 
@@ -63,6 +63,9 @@ pub(crate) struct Answer {
     /// The release whose defaults the server has; earlier releases send none.
     #[serde(default)]
     pub(crate) defaults_of: Option<String>,
+    /// The text of the cluster's options; earlier releases send none.
+    #[serde(default)]
+    pub(crate) options: String,
     /// If the store is an etcd of the cluster's owner.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) etcd: Option<Credentials>,
@@ -85,6 +88,10 @@ impl Answer {
         }
     }
 
+    pub(crate) fn options(&self) -> Result<ClusterOptions> {
+        Ok(self.options.parse()?)
+    }
+
     /// Checks everything that needs no files, and returns the cluster.
     pub(crate) fn check(&self, pin: &str) -> Result<Own> {
         let mut authorities = CertificateDer::pem_slice_iter(self.authority.as_bytes());
@@ -98,6 +105,7 @@ impl Answer {
         };
         own.check()?;
         self.defaults()?;
+        self.options()?;
         let count = self.endpoints.len();
         ensure!(
             (1..=MAX_ENDPOINTS).contains(&count),
@@ -136,6 +144,7 @@ mod tests {
             endpoints: vec!["https://192.0.2.1:2379".to_owned()],
             features: Features::default(),
             defaults_of: None,
+            options: String::new(),
             etcd: None,
         };
         assert_eq!(good.check(&pin).unwrap().name.as_str(), "alpha");

@@ -28,14 +28,14 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use model::NodeName;
+use model::{ClusterOptions, NodeName};
 use runtime::Process;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
 
 use self::connection_limiter::{ConnectionLimiter, ConnectionPermit};
 pub use self::own_agent::AskAgent;
-use self::own_agent::OwnAgent;
+use self::own_agent::{OwnAgent, Settings};
 use crate::accounts::{Accounts, user};
 use crate::config_files::Features;
 use crate::hosts::Hosts;
@@ -215,19 +215,30 @@ impl Server {
                 Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
             };
         }
+        let mut settings = match self.agent.admit().await {
+            Ok(settings) => settings,
+            Err(error) => {
+                let error = format!("{error:#}");
+                tracing::warn!(%peer, node = request.node_name, error, "a host cannot join");
+                return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
+            }
+        };
+        if self.answer.features.enable_wireguard {
+            settings.options = settings.options.with_encryption_of(&ClusterOptions::wireguard());
+        }
         // Every release that can encrypt tells its address.
-        if self.answer.features.enable_wireguard && told.is_none() {
+        if (settings.options.has_wireguard() || settings.options.has_ipsec()) && told.is_none() {
             tracing::warn!(%peer, node = request.node_name, "a host that cannot encrypt is refused");
             return refuse(
                 StatusCode::CONFLICT,
                 "the cluster encrypts, which this host's release cannot: upgrade it first",
             );
         }
-        self.admit(&request, peer, (!takes_over).then_some(address)).await
+        self.admit(&request, &settings, peer, (!takes_over).then_some(address)).await
     }
 
     /// Admits a host that sent the right secret. Its name must be free, or registered at `address` if there is one.
-    async fn admit(&self, request: &Request, peer: IpAddr, address: Option<IpAddr>) -> Response<Full<Bytes>> {
+    async fn admit(&self, request: &Request, settings: &Settings, peer: IpAddr, address: Option<IpAddr>) -> Response<Full<Bytes>> {
         let node = match NodeName::try_new(&request.node_name) {
             Ok(node) => node,
             Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
@@ -238,14 +249,6 @@ impl Server {
         {
             (Ok(certificate), Ok(for_hubble)) => (certificate, for_hubble),
             (Err(error), _) | (_, Err(error)) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),
-        };
-        let defaults_of = match self.agent.admit().await {
-            Ok(defaults) => Some(defaults.to_string()),
-            Err(error) => {
-                let error = format!("{error:#}");
-                tracing::warn!(%peer, %node, error, "a host cannot join");
-                return refuse(StatusCode::SERVICE_UNAVAILABLE, &error);
-            }
         };
         if let Some(accounts) = &self.accounts {
             if let Err(error) = Hosts::change(&self.pki, |hosts| hosts.admit(&node)) {
@@ -266,10 +269,15 @@ impl Server {
             return refuse(status, &error);
         }
         tracing::info!(%peer, %node, "a host joins");
-        json(
-            StatusCode::OK,
-            &Answer { certificate, hubble_certificate: Some(for_hubble), defaults_of, ..self.answer.clone() },
-        )
+        let answer = Answer {
+            certificate,
+            hubble_certificate: Some(for_hubble),
+            features: Features { enable_wireguard: settings.options.has_wireguard(), ..self.answer.features },
+            defaults_of: Some(settings.defaults.to_string()),
+            options: settings.options.to_string(),
+            ..self.answer.clone()
+        };
+        json(StatusCode::OK, &answer)
     }
 }
 

@@ -1,11 +1,11 @@
-//! What decides whether two clusters can be in one mesh: names, ids and address ranges.
+//! What decides whether two clusters can be in one mesh: names, ids, address ranges, tunnel and encryption.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::time::Duration;
 
 use clustermesh::Own;
-use model::{ClusterId, Prefix};
+use model::{ClusterId, ClusterOptions, Prefix};
 
 /// Clocks that differ by more would refuse each other's new certificates, and misjudge how old data is.
 pub const MAX_CLOCK_OFFSET: Duration = Duration::from_secs(60);
@@ -21,6 +21,8 @@ pub struct Facts {
     pub nodes: Vec<IpAddr>,
     /// The ranges of its Services.
     pub services: Vec<Prefix>,
+    /// Its tunnel and encryption, if they are known.
+    pub options: Option<ClusterOptions>,
 }
 
 /// Where a cluster runs, which decides how it is changed.
@@ -49,7 +51,7 @@ impl Platform {
 impl Facts {
     /// A cluster of which no address is known.
     pub fn of(own: Own) -> Self {
-        Self { own, pods: Vec::new(), nodes: Vec::new(), services: Vec::new() }
+        Self { own, pods: Vec::new(), nodes: Vec::new(), services: Vec::new(), options: None }
     }
 
     /// Why this cluster cannot be in any mesh.
@@ -76,6 +78,7 @@ impl Facts {
                 platform.place("max-connected-clusters", "clustermesh.maxConnectedClusters")
             ));
         }
+        refusals.extend(self.option_conflict(new));
         for other in std::iter::once(self).chain(connected) {
             if other.own.name != *name {
                 refusals.extend(other.clashes(new, platform));
@@ -88,6 +91,12 @@ impl Facts {
             }
         }
         refusals
+    }
+
+    fn option_conflict(&self, other: &Self) -> Option<String> {
+        let names = [&self.own.name, &other.own.name];
+        let conflict = self.options.as_ref()?.conflict(other.options.as_ref()?, names)?;
+        Some(format!("{} uses {}, but {} uses {}: {}", names[0], conflict.ours, names[1], conflict.theirs, conflict.advice()))
     }
 
     /// What two clusters of different names must not have in common.

@@ -79,7 +79,7 @@ impl Invitation {
 
     /// What people compare.
     pub fn fingerprint(&self) -> String {
-        readable(&content(self))
+        readable(&content(&Self { from: self.from.of_first_version(), ..self.clone() }))
     }
 }
 
@@ -108,12 +108,12 @@ impl Reply {
 
     /// What people compare.
     pub fn fingerprint(&self) -> String {
-        readable(&content(self))
+        readable(&content(&Self { from: self.from.of_first_version(), ..self.clone() }))
     }
 
     /// The right value of the field `proof`.
     pub(crate) fn proof_with(&self, token: &str) -> String {
-        let content = content(&Self { proof: String::new(), ..self.clone() });
+        let content = content(&Self { from: self.from.of_first_version(), proof: String::new(), ..self.clone() });
         fingerprint(hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, token.as_bytes()), content.as_bytes()).as_ref())
     }
 }

@@ -40,6 +40,20 @@ pub struct PeerPath {
     pub host_to_pod: Option<bool>,
     /// The size in bytes of the largest packet that passes between the two, if the pods' MTU is larger.
     pub mtu_limit: Option<u32>,
+    /// How its tunnel or its encryption differs from ours.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub conflict: Option<Conflict>,
+}
+
+/// An option that two nodes must share, and do not.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Conflict {
+    /// What this node uses.
+    pub ours: String,
+    /// What the other one uses.
+    pub theirs: String,
+    /// How to fix it.
+    pub advice: String,
 }
 
 /// Addresses that two nodes claim.

@@ -37,7 +37,7 @@ pub use bgp::{BgpFamily, BgpGracefulRestart, BgpPeer, BgpRoute};
 pub use cluster_health::{ClusterHealth, Connectivity, HealthSummary, HostHealth, NodeHealth, PathHealth, SelfName};
 pub use cluster_mesh::{ClusterMesh, RemoteCluster, RemoteConfig, RemoteSynced};
 pub use config::{Addressing, Config, Dns};
-pub use data_path::{DataPaths, Overlap, PeerPath};
+pub use data_path::{Conflict, DataPaths, Overlap, PeerPath};
 pub use encryption::{
     EncryptionOfNode, EncryptionStatus, IpsecStatus, UnderlayCapture, WireguardInterface, WireguardPeer,
     WireguardStatus,

@@ -206,6 +206,16 @@ pub fn mesh_key(cluster: &ClusterName, remote: &ClusterName) -> String {
     format!("{}{remote}", mesh_prefix(cluster))
 }
 
+/// The text of the [`model::ClusterOptions`] that all nodes of the cluster last had in common. No lease.
+pub fn options_key(cluster: &ClusterName) -> String {
+    format!("{}options", prefix(cluster))
+}
+
+/// The text of the cluster's [`model::GlobalNamespaces`]. No lease.
+pub fn global_namespaces_key(cluster: &ClusterName) -> String {
+    format!("{}global-namespaces", prefix(cluster))
+}
+
 /// The answer that an access has ended.
 pub const MESH_REVOKED: &str = "revoked";
 

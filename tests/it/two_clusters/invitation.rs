@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
+use crate::hosts::steps::says;
 use crate::hosts::{Host, Hosts, WITHIN};
 use crate::installed::page;
 

@@ -6,7 +6,7 @@ use std::net::IpAddr;
 use anyhow::{Context, Result, bail, ensure};
 use certificates::Details;
 use cli_support::kubernetes::{Cluster, Pod, items, secret_text, service_ranges};
-use model::ClusterName;
+use model::{ClusterName, ClusterOptions};
 use peering::Facts;
 use serde_json::Value;
 
@@ -33,6 +33,7 @@ impl Installation {
         let options: BTreeMap<String, String> = serde_json::from_value(config["data"].clone()).unwrap_or_default();
         let mut facts =
             facts::of_options(&options).with_context(|| format!("context {}: causeway-config", cluster.context))?;
+        facts.options = Some(ClusterOptions::of_agent(&options));
         let nodes = cluster.list("/api/v1/nodes").await?;
         for node in &nodes {
             let internal = items(&node["status"]["addresses"]).filter(|address| address["type"] == "InternalIP");

@@ -23,9 +23,16 @@ pub(super) fn findings(
     let of_peer = |peer: &PeerPath| {
         let is_cut_off = peer.host && peer.overlay == Some(false) && !peer.is_agent_stopped;
         let of_encryption = is_cut_off.then(|| encryption.finding(peer, platform)).flatten();
-        of_encryption.or_else(|| finding(peer, options, config, platform))
+        let of_options = || conflict(peer).filter(|_| is_cut_off);
+        of_encryption.or_else(of_options).or_else(|| finding(peer, options, config, platform))
     };
     overlaps.chain(paths.peers.iter().filter_map(of_peer)).collect()
+}
+
+fn conflict(PeerPath { cluster, node, ip, conflict, .. }: &PeerPath) -> Option<Finding> {
+    let api::Conflict { ours, theirs, advice } = conflict.as_ref()?;
+    let message = format!("this node uses {ours}, but {cluster}/{node} ({ip}) uses {theirs}: {advice}");
+    Some(error(Layer::Tunnel, cluster, message, format!("causeway config    # here and on {node}")))
 }
 
 fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &Platform) -> Option<Finding> {

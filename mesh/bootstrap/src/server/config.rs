@@ -47,6 +47,7 @@ pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerCo
         endpoints,
         features: args.features,
         defaults_of: None,
+        options: String::new(),
         etcd,
     };
     let now = runtime::wall();

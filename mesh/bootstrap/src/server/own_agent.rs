@@ -12,7 +12,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use clustermesh::WriteBack;
 use kvstore::Backend;
-use model::{ClusterName, Defaults};
+use model::{ClusterName, ClusterOptions, Defaults};
 
 use super::failover;
 use crate::defaults::{defaults_in, lib_dir_of};
@@ -37,19 +37,25 @@ pub(super) struct OwnAgent {
     pub(super) cluster: ClusterName,
 }
 
+/// What a new host takes over.
+pub(super) struct Settings {
+    pub(super) defaults: Defaults,
+    pub(super) options: ClusterOptions,
+}
+
 impl OwnAgent {
-    /// The defaults for a new host. Fails unless the store would give it all that is in force here.
-    pub(super) async fn admit(&self) -> Result<Defaults> {
+    /// Fails unless the store would give a new host all that is in force here.
+    pub(super) async fn admit(&self) -> Result<Settings> {
         let options = self.options().await?;
         let lib_dir = lib_dir_of(&options);
         let checks = || async {
             if let Some(remotes) = self.remotes(&options) {
                 remotes.once().await?;
             }
-            self.check_applied_objects(&lib_dir.join(k8s::APPLIED_COPY)).await
+            self.check_applied_objects(&lib_dir.join(k8s::APPLIED_COPY)).await?;
+            crate::cluster_options(&*self.store, &self.cluster, &options).await
         };
-        failover::retry(checks).await?;
-        defaults_in(&lib_dir)
+        Ok(Settings { options: failover::retry(checks).await?, defaults: defaults_in(&lib_dir)? })
     }
 
     /// Runs until dropped.

@@ -6,6 +6,7 @@ pub(crate) fn facts(name: &str, id: u8) -> Facts {
         pods: vec![format!("10.{id}.0.0/16").parse().unwrap()],
         nodes: vec![format!("192.0.2.{id}").parse().unwrap()],
         services: vec!["172.30.0.0/16".parse().unwrap()],
+        options: Some(ClusterOptions::default()),
     }
 }
 
@@ -28,6 +29,9 @@ fn each_reason_against_a_mesh_is_named_with_its_fix() {
     check(&|west| west.own.id = "1".parse().unwrap(), &["east and west both have cluster id 1", "cluster.id"]);
     check(&|west| west.own.id = "3".parse().unwrap(), &["north and west both have cluster id 3"]);
     check(&|west| west.own.layout = "511".parse().unwrap(), &["511", "clustermesh.maxConnectedClusters"]);
+    check(&|west| west.options = None, &[]);
+    check(&|west| west.options = Some(ClusterOptions::wireguard()), &["no encryption, but west uses WireGuard"]);
+    check(&|west| west.options = "tunnel-protocol=geneve".parse().ok(), &["west uses geneve at UDP 6081"]);
     check(&|west| west.pods = vec![range("10.0.0.0/8")], &["10.1.0.0/16 of east overlaps the pod range 10.0.0.0/8"]);
     check(&|west| west.pods.push(range("10.3.7.0/24")), &["10.3.0.0/16 of north overlaps", "PodCIDRList"]);
     check(&|west| west.pods.push(range("192.0.2.0/31")), &["the node address 192.0.2.1 of east"]);

@@ -32,6 +32,9 @@ pub struct Introduction {
     pod_ranges: Vec<String>,
     service_ranges: Vec<String>,
     node_addresses: Vec<String>,
+    /// The text of its options. Release 0.3.0 neither writes nor reads it, so it is not part of fingerprints and proofs.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    options: Option<String>,
     /// Who issued the certificate of its API server.
     pub authority: String,
     pub(crate) certificate_request: String,
@@ -53,6 +56,7 @@ impl Introduction {
             pod_ranges: texts(&facts.pods),
             service_ranges: texts(&facts.services),
             node_addresses: texts(&facts.nodes),
+            options: facts.options.as_ref().map(ToString::to_string),
             authority: authority.to_owned(),
             certificate_request: request,
         }
@@ -82,7 +86,13 @@ impl Introduction {
             pods: values("pod-ranges", &self.pod_ranges)?,
             nodes: values("node-addresses", &self.node_addresses)?,
             services: values("service-ranges", &self.service_ranges)?,
+            options: self.options.as_deref().map(str::parse).transpose().context("options")?,
         })
+    }
+
+    /// The fields that every release knows.
+    pub(super) fn of_first_version(&self) -> Self {
+        Self { options: None, ..self.clone() }
     }
 
     pub(crate) fn created(&self) -> Result<SystemTime> {
