@@ -18,6 +18,7 @@ mod key_owners;
 mod listeners;
 mod manifests;
 mod mesh_certificates;
+mod namespace_filter;
 mod objects;
 mod resources;
 mod server;
@@ -101,13 +102,16 @@ async fn config(args: Args) -> Result<Config> {
         ),
         None => {
             let store = kvstore::Options::parse(&args.kvstore_opt)?.connect().await;
-            SourceConfig::Kvstore(store.context("connect to the cluster's store")?)
+            SourceConfig::Kvstore {
+                client: store.context("connect to the cluster's store")?,
+                global_by_default: args.clustermesh_default_global_namespace,
+            }
         }
     };
     let pki =
         args.mesh_pki_dir.map(|directory| peering::Pki { directory, users: args.cluster_users_config_path.clone() });
     ensure!(
-        pki.is_none() || args.cluster_users_enabled && matches!(source, SourceConfig::Kvstore(_)),
+        pki.is_none() || args.cluster_users_enabled && matches!(source, SourceConfig::Kvstore { .. }),
         "--mesh-pki-dir needs --cluster-users-enabled, and the cluster's store in --kvstore-opt"
     );
     Ok(Config {

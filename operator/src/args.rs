@@ -68,7 +68,7 @@ pub struct Args {
     /// IPv6 range of the cluster's Services, in the same way; auto: fd9c:6f2e:41d7::/112, where pods have IPv6 addresses
     #[arg(long, default_value = "auto")]
     pub ipv6_service_range: String,
-    /// Whether global services are exported from namespaces without the annotation clustermesh.cilium.io/global
+    /// Whether pods and global services are exported from namespaces without the annotation clustermesh.cilium.io/global
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub clustermesh_default_global_namespace: bool,
     /// Offer ServiceExports to other clusters, and merge theirs (Multi-Cluster Services API). A Kubernetes API server gets

@@ -1,6 +1,6 @@
-//! Decides which namespaces are global, so that other clusters see their services.
+//! Decides which namespaces are global, so that other clusters see their services and pods.
 
-use model::ServiceName;
+use model::{GlobalNamespaces, ServiceName};
 use statedb::{Changes, Reader, Row, Snapshot};
 use tables::{Namespace, ServiceRow};
 
@@ -42,6 +42,17 @@ impl Namespaces {
     /// Whether the namespace of the service is global.
     pub(crate) fn has_global(&self, service: &ServiceName) -> bool {
         tables::is_global_namespace(&self.now, service.namespace(), self.inputs.global_by_default)
+    }
+
+    /// The same for all namespaces, as the API server needs it.
+    pub(crate) fn global(&self) -> GlobalNamespaces {
+        let by_default = self.inputs.global_by_default;
+        let exceptions = self.now.iter().filter(|row| row.is_global == Some(!by_default));
+        GlobalNamespaces { by_default, exceptions: exceptions.map(|row| row.name.to_string()).collect() }
+    }
+
+    pub(crate) fn revision(&self) -> u64 {
+        self.now.revision()
     }
 
     pub(crate) async fn wait(&mut self) {

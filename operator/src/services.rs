@@ -113,6 +113,7 @@ async fn run(inputs: Inputs) {
     let (mut service_changes, mut backend_changes) = (services.changes(), backends.changes());
     let mut object_changes = objects.changes();
     let mut touched: BTreeSet<ServiceName> = BTreeSet::new();
+    let mut published_namespaces = None;
     loop {
         let (changed, all_services) = service_changes.drain_with_snapshot();
         touched.extend(changed.iter().map(|change| change.row().key()));
@@ -124,6 +125,11 @@ async fn run(inputs: Inputs) {
         let complete = all_services.is_initialised() && all_backends.is_initialised() && namespaces.is_initialised();
         if first.is_none() || complete {
             exports.write(|txn| {
+                let is_news = published_namespaces.replace(namespaces.revision()) != Some(namespaces.revision());
+                if is_news && cluster_id != ClusterId::NONE {
+                    let key = wire::own::global_namespaces_key(&cluster).into();
+                    txn.upsert(Export { key, value: namespaces.global().to_string().into_bytes().into(), leased: false });
+                }
                 for name in std::mem::take(&mut touched) {
                     let key = wire::service::key(&cluster, &name);
                     let text = name.to_string();

@@ -2,6 +2,8 @@
 
 mod hubble;
 mod invitation;
+mod options;
+mod private_namespace;
 
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
@@ -17,7 +19,9 @@ fn two_clusters_are_joined_without_a_certificate_made_by_hand() {
         .stage("a second host", add_a_host)
         .stage("docs/clustermesh.md", invitation::the_page_holds)
         .step("Hubble", hubble::a_relay_reads_its_cluster_and_those_that_allow_it)
+        .step("a private namespace", private_namespace::its_pods_are_not_exported)
         .step("refusals", invitation::what_does_not_fit_changes_nothing)
+        .step("unlike options", options::what_nodes_must_share_is_passed_on_and_compared)
         .stage("renewal", invitation::certificates_are_renewed_and_rotated)
         .stage("an empty store", a_host_that_joins_after_a_wipe_is_in_the_mesh)
         .stage("disconnect", invitation::any_host_ends_the_mesh)

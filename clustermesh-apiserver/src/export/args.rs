@@ -28,7 +28,7 @@ pub struct Args {
     /// Instead of a store: directory of Kubernetes objects to export; changes apply at once
     #[arg(long)]
     pub k8s_manifests: Option<PathBuf>,
-    /// With --k8s-manifests: whether namespaces without the annotation clustermesh.cilium.io/global are exported
+    /// Whether namespaces without the annotation clustermesh.cilium.io/global are exported; with --kvstore-opt the operator's option wins
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub clustermesh_default_global_namespace: bool,
     /// Export the ServiceExports in --k8s-manifests (Multi-Cluster Services API)

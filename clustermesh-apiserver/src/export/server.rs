@@ -46,7 +46,12 @@ pub struct Config {
 /// Where the cluster's state comes from.
 pub enum SourceConfig {
     /// The cluster's own store.
-    Kvstore(Arc<Client>),
+    Kvstore {
+        /// The connection to it.
+        client: Arc<Client>,
+        /// Whether namespaces are global as long as the operator has not said which are.
+        global_by_default: bool,
+    },
     /// Kubernetes objects in a directory.
     Manifests(Manifests),
 }
@@ -96,12 +101,13 @@ impl ApiServer {
                 manifests::start(tasks, manifests, own.clone(), &database, exports.clone(), alarms.clone());
                 origin
             }
-            SourceConfig::Kvstore(source) => {
+            SourceConfig::Kvstore { client: source, global_by_default } => {
                 let inputs = source::Inputs {
                     store: Arc::clone(&source),
                     cluster: ClusterStore::open(tasks, Arc::clone(&source) as _, cluster.clone(), &reports),
                     own: own.clone(),
                     exports: exports.clone(),
+                    global_by_default,
                     ready: readiness.condition("the cluster's configuration in its store"),
                 };
                 source::start(tasks, inputs);

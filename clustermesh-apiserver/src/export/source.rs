@@ -8,6 +8,7 @@ use std::sync::Arc;
 
 use clustermesh::Own;
 use kvstore::{Client, Event, Following};
+use model::GlobalNamespaces;
 use reflector::{ClusterStore, Import};
 use runtime::{Ready, Tasks};
 use statedb::{Initializer, Snapshot, Writer};
@@ -16,6 +17,7 @@ use tokio::sync::watch;
 use wire::cluster_config::{self, ClusterConfig};
 
 use super::copy::Copied;
+use super::namespace_filter::Filter;
 use super::resources::{EndpointSlices, Identities, Ips, Nodes, ServiceExports, Services, Shape};
 
 /// The inputs of [`start`].
@@ -24,6 +26,8 @@ pub(super) struct Inputs {
     pub(super) cluster: ClusterStore,
     pub(super) own: Own,
     pub(super) exports: Writer<Export>,
+    /// Whether namespaces are global as long as the operator has not said which are.
+    pub(super) global_by_default: bool,
     /// Set once the configuration was seen.
     pub(super) ready: Ready,
 }
@@ -54,10 +58,23 @@ pub(super) fn start(tasks: &Tasks, inputs: Inputs) {
     let (seen, waits) = watch::channel(false);
     inputs.cluster.import_heartbeat();
     let import = inputs.cluster.import.clone();
-    let copies = Copies { tasks, import, own: inputs.own.clone(), exports: inputs.exports.clone(), seen: waits };
-    copies.start::<Nodes>("copy-nodes");
+    let (of_pods, unfiltered) = statedb::table();
+    let copies = Copies { tasks, import, own: inputs.own.clone(), exports: of_pods, seen: waits };
     copies.start::<Identities>("copy-identities");
     copies.start::<Ips>("copy-ips");
+    let filter = Filter {
+        store: Arc::clone(&inputs.store),
+        cluster: inputs.own.name.clone(),
+        global: GlobalNamespaces::without_exceptions(inputs.global_by_default),
+        copies: unfiltered,
+        exports: inputs.exports.clone(),
+        initializer: inputs.exports.announce("identities and ip"),
+        alarms: inputs.cluster.import.alarms.clone(),
+    };
+    tasks.spawn("namespace-filter", filter.run());
+    // The operator writes no services of namespaces that are not global.
+    let copies = Copies { exports: inputs.exports.clone(), ..copies };
+    copies.start::<Nodes>("copy-nodes");
     copies.start::<Services>("copy-services");
     copies.start::<EndpointSlices>("copy-endpointslices");
     copies.start::<ServiceExports>("copy-serviceexports");
@@ -98,7 +115,7 @@ impl Copies<'_> {
 /// Exports the cluster's configuration and its changes. Runs until dropped. If the key is deleted, the exported one
 /// stays: a lost key must not remove a cluster from its mesh.
 async fn follow_config(inputs: Inputs, seen: watch::Sender<bool>) {
-    let Inputs { store, cluster, own, exports, ready } = inputs;
+    let Inputs { store, cluster, own, exports, ready, .. } = inputs;
     let alarms = cluster.import.alarms;
     let key = cluster_config::key(&own.name);
     let alarm: Arc<str> = format!("source/{key}").into();

@@ -73,7 +73,7 @@ pub(crate) fn config(source: SourceConfig, folder: &Path) -> Config {
 
 pub(crate) fn kvstore(fake: &Fake) -> SourceConfig {
     let options = ClientOptions { qps: 0, ..ClientOptions::default() };
-    SourceConfig::Kvstore(Client::new(Arc::new(fake.clone()), options))
+    SourceConfig::Kvstore { client: Client::new(Arc::new(fake.clone()), options), global_by_default: true }
 }
 
 // === impl Bench ===

@@ -26,6 +26,7 @@ mod event;
 mod exposure;
 mod fixed_identity;
 mod given_labels;
+mod global_namespaces;
 mod global_service;
 mod host_port;
 mod http_event;
@@ -85,6 +86,7 @@ pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, Tra
 pub use exposure::{Assigned, ExposedType, Exposure};
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
 pub use given_labels::{GivenLabels, InvalidGivenLabel};
+pub use global_namespaces::{GlobalNamespaces, InvalidGlobalNamespaces};
 pub use global_service::{GlobalService, PortMap, ZoneHints};
 pub use host_port::{HostPort, InvalidHostPort};
 pub use http_event::{HttpEvent, HttpVerdict};
