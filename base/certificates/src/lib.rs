@@ -20,3 +20,6 @@ pub use error::CertificateError;
 pub use files::{Authorities, Pair, check_bundle, check_pair, details, revocations, usage_of, without_mark};
 pub use purpose::Purpose;
 pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};
+
+/// Begins the common name of an authority that gives each member of a store a certificate with that member's name.
+pub const OF_NAMED_MEMBERS: &str = "members of ";

@@ -62,6 +62,15 @@ pub struct PeerTls {
     pub server_name: Option<String>,
 }
 
+impl PeerTls {
+    /// Whether the authority gives each member a certificate with its own name. Members of etcd often share one.
+    pub(crate) fn names_members(&self) -> bool {
+        let authorities = std::fs::read_to_string(&self.trusted_ca_file).unwrap_or_default();
+        let first = certificates::Details::first(&authorities);
+        first.is_some_and(|authority| authority.common_name.starts_with(certificates::OF_NAMED_MEMBERS))
+    }
+}
+
 #[derive(Debug, Clone)]
 pub struct Config {
     /// The member's name, as member lists show it.

@@ -168,7 +168,8 @@ impl Server {
         let handle = driver.handle();
         let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
         let peer_urls = config.initial_advertise_peer_urls.clone();
-        let options = transport::Options { identity, peer_urls, dialer, allowed_names, election };
+        let names_members = config.replication.tls.as_ref().is_some_and(crate::PeerTls::names_members);
+        let options = transport::Options { identity, peer_urls, dialer, allowed_names, names_members, election };
         let transport = (!peer_listeners.is_empty())
             .then(|| Transport::start(options, peer_listeners, handle.clone(), driver.inbox()));
         let transport = transport.transpose().map_err(StartError::Thread)?;

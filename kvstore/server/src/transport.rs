@@ -11,6 +11,7 @@ mod dial;
 mod frames;
 mod incoming;
 mod link;
+mod senders;
 mod snapshots;
 
 use std::{
@@ -54,6 +55,8 @@ pub(crate) struct Options {
     pub(crate) dialer: Dialer,
     /// Common names of which a member's certificate must have one. Empty: any.
     pub(crate) allowed_names: Vec<String>,
+    /// Whether the common name of a certificate must be the name of the member that it speaks for.
+    pub(crate) names_members: bool,
     pub(crate) election: Duration,
 }
 
@@ -71,6 +74,8 @@ struct Network {
     tasks: Tasks,
     /// Peer URLs by member. Those of removed members stay, so that these can be told.
     addresses: Mutex<HashMap<u64, Vec<String>>>,
+    /// The latest list.
+    members: Mutex<Vec<Member>>,
     /// Taken while a snapshot is received.
     receiving: tokio::sync::Mutex<()>,
     warned_at: Mutex<Option<Instant>>,
@@ -89,9 +94,9 @@ impl Transport {
     ) -> io::Result<Self> {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (tasks, outgoing) = (Tasks::default(), handle.connect_peers());
-        let (addresses, receiving, warned_at) = Default::default();
+        let (addresses, members, receiving, warned_at) = Default::default();
         let network =
-            Arc::new(Network { options, handle, inbox, tasks: tasks.clone(), addresses, receiving, warned_at });
+            Arc::new(Network { options, handle, inbox, tasks: tasks.clone(), addresses, members, receiving, warned_at });
         let thread = std::thread::Builder::new().name("store-peers".to_owned()).spawn(move || {
             runtime.block_on(async move {
                 for listener in listeners {
@@ -156,6 +161,7 @@ async fn route(network: &Arc<Network>, mut outgoing: mpsc::UnboundedReceiver<ToP
                 network.tasks.spawn_finite("snapshot to a member", snapshots::send(network.clone(), transfer));
             }
             ToPeers::Members(members) => {
+                network.members.lock().clone_from(&members);
                 network.addresses.lock().extend(members.into_iter().map(|member| (member.id, member.peer_urls)));
             }
         }

@@ -16,8 +16,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use certificates::Purpose;
 use certificates::authority::{Authority, CertifiedKey};
+use certificates::{OF_NAMED_MEMBERS, Purpose};
 use etcd_client::{Client, GetOptions, MemberAddOptions};
 use kvstore::EtcdConfig;
 use model::NodeName;
@@ -68,7 +68,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         "this cluster began without users in its store: add them first, as docs/store.md says under \"Who may do what\""
     );
     let mut writer = Writer::new(layout);
-    writer.pair(MEMBERS_CA, || Ok(Authority::create(&format!("members of {}", member.own.name))?.1))?;
+    writer.pair(MEMBERS_CA, || Ok(Authority::create(&format!("{OF_NAMED_MEMBERS}{}", member.own.name))?.1))?;
     let path = layout.pki().join(SECRET);
     if renew || !path.exists() {
         files::write(&path, &format!("{}\n", Secret::random().text()), files::PRIVATE)?;

@@ -50,6 +50,10 @@ impl Core {
         if self.state.members.has_list() { self.state.members.rows.clone() } else { vec![self.own_row()] }
     }
 
+    pub(crate) fn has_removed(&self, member: u64) -> bool {
+        self.state.members.removed.contains(&member)
+    }
+
     /// Before a stop: lets another member lead. Returns false if there is none, or this one does not lead.
     pub(crate) fn hand_over(&mut self) -> bool {
         self.consensus.hand_over()

@@ -105,6 +105,10 @@ impl Handle {
         self.shared_core.lock().core.members()
     }
 
+    pub(crate) fn has_removed(&self, member: u64) -> bool {
+        self.shared_core.lock().core.has_removed(member)
+    }
+
     pub(crate) fn receive(&self, messages: Vec<Envelope>) {
         // After a panic the state may be half changed, and a task's panic would end only that task.
         let stop = StopOnDrop(&self.shared_core);

@@ -2,19 +2,35 @@
 
 use std::{io, sync::Arc, time::Duration};
 
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::{
+    sync::{OwnedSemaphorePermit, Semaphore},
+    task::JoinSet,
+};
 
 use super::{
-    Network, PATIENCE,
+    Network, PATIENCE, ask_for_members,
     frames::{Batch, Connection, FRAME_BYTES, GREETING_BYTES, Hello, PROTOCOL, Purpose, Welcome},
+    senders::{Standing, standing},
     snapshots,
 };
-use crate::edge::{Accepted, Listener};
+use crate::{
+    core::members::Member,
+    edge::{Accepted, Listener},
+};
 
 /// Connections that have not shown yet whose they are.
 const STRANGERS: usize = 256;
 /// Delay after a failed accept: the process has too many open files, or the other side disconnected.
 const PAUSE: Duration = Duration::from_millis(50);
+/// How long other members have to vouch for a sender, within the time of its greeting.
+const ASKING: Duration = Duration::from_secs(2);
+
+/// Who has opened a connection.
+struct Sender {
+    id: u64,
+    /// The common name of its certificate.
+    name: Arc<str>,
+}
 
 pub(super) async fn accept(network: Arc<Network>, listener: Listener) {
     let listener = match listener.open() {
@@ -35,9 +51,9 @@ async fn serve(network: Arc<Network>, accepted: Accepted, permit: OwnedSemaphore
     let greeted = tokio::time::timeout(PATIENCE, greet(&network, accepted)).await;
     drop(permit);
     let ended = match greeted.unwrap_or_else(|late| Err(late.into())) {
-        Ok((connection, Purpose::Messages)) => receive(&network, connection).await,
-        Ok((connection, Purpose::Snapshot)) => snapshots::receive(&network, connection).await,
-        Ok((_, Purpose::Members)) => Ok(()),
+        Ok((connection, Purpose::Messages, sender)) => receive(&network, connection, &sender).await,
+        Ok((connection, Purpose::Snapshot, sender)) => snapshots::receive(&network, connection, sender.id).await,
+        Ok((_, Purpose::Members, _)) => Ok(()),
         Err(error) if network.may_warn() => {
             return tracing::warn!(address, %error, "refused a connection at the peer port");
         }
@@ -48,18 +64,22 @@ async fn serve(network: Arc<Network>, accepted: Accepted, permit: OwnedSemaphore
     }
 }
 
-async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection, Purpose)> {
+async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection, Purpose, Sender)> {
     let (socket, name) = accepted.open()?.authenticate().await?;
     let mut connection = Connection::new(socket);
     let hello: Hello = connection.receive(GREETING_BYTES, PATIENCE).await?;
-    let purpose = check(network, &hello, name.as_deref());
+    let mut purpose = check(network, &hello, name.as_deref());
+    let name = name.unwrap_or_default();
+    if purpose.as_ref().is_ok_and(|purpose| *purpose != Purpose::Members) {
+        purpose = identify(network, hello.from, &name).await.and(purpose);
+    }
     let members = if purpose == Ok(Purpose::Members) { network.handle.members() } else { Vec::new() };
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
     connection.send(&Welcome { refusal, cluster, members }, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);
     }
-    Ok((connection, purpose.map_err(io::Error::other)?))
+    Ok((connection, purpose.map_err(io::Error::other)?, Sender { id: hello.from, name }))
 }
 
 fn check(network: &Network, hello: &Hello, name: Option<&str>) -> Result<Purpose, String> {
@@ -86,9 +106,52 @@ fn check(network: &Network, hello: &Hello, name: Option<&str>) -> Result<Purpose
     }
 }
 
-async fn receive(network: &Network, mut connection: Connection) -> io::Result<()> {
+/// Fails unless a certificate with this common name may speak as that member.
+async fn identify(network: &Network, id: u64, name: &str) -> Result<(), String> {
+    // The core ignores a removed member, except for telling it so.
+    if !network.options.names_members || network.handle.has_removed(id) {
+        return Ok(());
+    }
+    let known = network.handle.members();
+    match standing(&known, id, name) {
+        Standing::Member => Ok(()),
+        Standing::Impostor(why) => Err(why),
+        Standing::Unknown if is_vouched_for(network, &known, id, name).await => Ok(()),
+        Standing::Unknown => Err(format!("neither {id:x} nor {name:?} is a member: it was removed, or never added")),
+    }
+}
+
+/// Asks the other members, whose lists may be newer. If none answers, the sender may be the only way to a majority.
+async fn is_vouched_for(network: &Network, known: &[Member], id: u64, name: &str) -> bool {
+    let others = known.iter().filter(|member| member.id != network.options.identity.member_id);
+    let mut asking = JoinSet::new();
+    for url in others.flat_map(|member| member.peer_urls.clone()) {
+        let dialer = network.options.dialer.clone();
+        asking.spawn(async move { tokio::time::timeout(ASKING, ask_for_members(&dialer, &url)).await });
+    }
+    let mut is_cut_off = !asking.is_empty();
+    while let Some(answer) = asking.join_next().await {
+        let Ok(Ok(Ok((cluster, members)))) = answer else { continue };
+        if cluster == network.options.identity.cluster_id && standing(&members, id, name) == Standing::Member {
+            return true;
+        }
+        is_cut_off = false;
+    }
+    is_cut_off
+}
+
+async fn receive(network: &Network, mut connection: Connection, sender: &Sender) -> io::Result<()> {
     loop {
         let batch: Batch = connection.receive(FRAME_BYTES, 2 * PATIENCE + 10 * network.options.election).await?;
+        if batch.messages.iter().any(|message| message.from != sender.id) {
+            return Err(io::Error::other(format!("member {:x} sends in the name of another one", sender.id)));
+        }
+        // The member may have got its name since the greeting.
+        if network.options.names_members
+            && let Standing::Impostor(why) = standing(&network.members.lock(), sender.id, &sender.name)
+        {
+            return Err(io::Error::other(why));
+        }
         network.handle.receive(batch.messages);
         // A sender that never pauses must not keep this member's answers from leaving.
         tokio::task::yield_now().await;

@@ -44,9 +44,9 @@ async fn send_frames(network: &Network, transfer: &Transfer) -> io::Result<usize
     connection.welcome(STEP).await.map(|_| bytes)
 }
 
-pub(super) async fn receive(network: &Network, mut connection: Connection) -> io::Result<()> {
+pub(super) async fn receive(network: &Network, mut connection: Connection, sender: u64) -> io::Result<()> {
     let installed = match network.receiving.try_lock() {
-        Ok(_turn) => install(network, &mut connection).await,
+        Ok(_turn) => install(network, &mut connection, sender).await,
         Err(_) => Err(io::Error::other("the member is receiving another snapshot")),
     };
     let refusal = installed.as_ref().err().map(io::Error::to_string).unwrap_or_default();
@@ -56,8 +56,14 @@ pub(super) async fn receive(network: &Network, mut connection: Connection) -> io
     connection.send(&Welcome { refusal, ..Welcome::default() }, PATIENCE).await
 }
 
-async fn install(network: &Network, connection: &mut Connection) -> io::Result<()> {
+async fn install(network: &Network, connection: &mut Connection, sender: u64) -> io::Result<()> {
+    if network.handle.has_removed(sender) {
+        return Err(io::Error::other(format!("member {sender:x} was removed")));
+    }
     let envelope: Envelope = connection.receive(FRAME_BYTES, STEP).await?;
+    if envelope.from != sender {
+        return Err(io::Error::other(format!("member {sender:x} sends in the name of another one")));
+    }
     let ((frames, mut arrived), inbox) = (mpsc::channel::<Vec<u8>>(4), network.inbox.clone());
     let loading = tokio::task::spawn_blocking(move || {
         // Only the empty frame ends a snapshot. Without it the connection broke.

@@ -2,12 +2,13 @@
 
 mod cluster;
 
+use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use etcd_client::{
     AlarmAction, AlarmType, Client, ConnectOptions, GetOptions, MemberAddOptions, PutOptions, WatchOptions,
 };
-use kvstore_server::PeerTls;
+use kvstore_server::{Config, PeerTls};
 
 use crate::{
     certificates::{Authority, Spec},
@@ -265,24 +266,8 @@ async fn only_a_certificate_of_the_members_authority_makes_a_member() {
     let (ours, theirs) = (Authority::new(folder.path(), "members"), Authority::new(folder.path(), "hosts"));
     let cluster = Cluster::found(5, |at, config| {
         let name = format!("m{at}");
-        let (cert_file, key_file) =
-            if at == 4 { &theirs } else { &ours }.issue(&name, Spec { usage: None, ..Spec::server() });
-        let allowed_common_names = ["m0", "m1", "m2", "m4"].map(str::to_owned).into();
-        let (trusted_ca_file, allowed_hostnames) = (ours.ca(), Vec::new());
-        let tls = PeerTls {
-            cert_file,
-            key_file,
-            client: None,
-            trusted_ca_file,
-            crl_file: None,
-            allowed_common_names,
-            allowed_hostnames,
-            server_name: None,
-        };
-        config.replication.tls = Some(tls);
-        let urls = config.replication.initial_cluster.iter_mut().map(|(_, url)| url);
-        let urls = urls.chain(&mut config.initial_advertise_peer_urls).chain(&mut config.replication.listen_peer_urls);
-        urls.for_each(|url| *url = url.replace("http:", "https:"));
+        let pair = if at == 4 { &theirs } else { &ours }.issue(&name, Spec { usage: None, ..Spec::server() });
+        use_tls(config, pair, &ours, &["m0", "m1", "m2", "m4"]);
     });
     let mut client = cluster.client(0).await;
     eventually("three of five elect a leader", async || client.put("k", "1", None).await.ok()).await;
@@ -296,4 +281,47 @@ async fn only_a_certificate_of_the_members_authority_makes_a_member() {
     assert_eq!(eventually("members have described themselves", started).await, ["m0", "m1", "m2"]);
     let stranger = cluster.client(4).await.get("k", Some(GetOptions::new().with_serializable())).await.unwrap();
     assert_eq!(stranger.count(), 0);
+}
+
+/// Regression: each certificate of the members' authority could speak as any member.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_removed_members_certificate_speaks_for_no_other() {
+    let folder = tempfile::tempdir().unwrap();
+    let authority = Authority::new(folder.path(), "members of east");
+    let pairs = ["m0", "m1", "m2", "m3"].map(|name| authority.issue(name, Spec { usage: None, ..Spec::server() }));
+    let mut cluster = Cluster::found(4, |at, config| use_tls(config, pairs[at].clone(), &authority, &[]));
+    let mut client = cluster.client(0).await;
+    let removed = cluster.id(3).await;
+    eventually("the fourth is removed", async || client.member_remove(removed).await.ok()).await;
+    assert!(cluster.ended(3).await.contains("removed"));
+
+    // Without the third, the second is needed for a majority.
+    cluster.kill(2);
+    for (holder, has_majority) in [(3, false), (1, true)] {
+        cluster.kill(1);
+        cluster.configs[1].replication.tls.as_mut().unwrap().client = Some(pairs[holder].clone());
+        cluster.start(1).unwrap();
+        if has_majority {
+            eventually("its own certificate counts", async || client.put("k", "1", None).await.ok()).await;
+        } else {
+            let put = tokio::time::timeout(Duration::from_secs(3), client.put("k", "0", None)).await;
+            assert!(!put.is_ok_and(|answer| answer.is_ok()), "the removed member's certificate has voted");
+        }
+    }
+}
+
+fn use_tls(config: &mut Config, (cert_file, key_file): (PathBuf, PathBuf), authority: &Authority, allowed: &[&str]) {
+    config.replication.tls = Some(PeerTls {
+        cert_file,
+        key_file,
+        client: None,
+        trusted_ca_file: authority.ca(),
+        crl_file: None,
+        allowed_common_names: allowed.iter().map(|name| (*name).to_owned()).collect(),
+        allowed_hostnames: Vec::new(),
+        server_name: None,
+    });
+    let urls = config.replication.initial_cluster.iter_mut().map(|(_, url)| url);
+    let urls = urls.chain(&mut config.initial_advertise_peer_urls).chain(&mut config.replication.listen_peer_urls);
+    urls.for_each(|url| *url = url.replace("http:", "https:"));
 }
