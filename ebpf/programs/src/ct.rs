@@ -15,12 +15,14 @@ use crate::{
     packet::{FIN, Icmp, Packet, RST, SYN, TCP, UDP},
     proxy,
     skb::{Buffer, Skb},
-    subprogram::expose,
+    subprogram::{expose, subprogram},
 };
 use aya_ebpf::bindings::BPF_ANY;
 use ebpf_abi::{ConfigCell, CtEntry, CtFlags, CtScope, FlowState, SourceFile, Tracked};
 
 const FILE: SourceFile = SourceFile::Ct;
+/// Lower identities are reserved.
+const FIRST_OF_PODS: u32 = 256;
 
 /// What the verdict on an allowed packet depends on.
 #[derive(Clone, Copy)]
@@ -117,7 +119,7 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Ver
         && let Some(entry) = replied.or_else(|| F::ct().get_ptr_mut(packet.reverse_key(reverse)))
     {
         if live(entry, now) {
-            if reopens(entry, packet) {
+            if reopens(entry, packet) || (ingress && has_lost_its_peer(skb, entry, packet, verdict)) {
                 // Otherwise, replies of the new flow would match the entry of the old one.
                 F::ct().remove(packet.reverse_key(reverse));
             } else {
@@ -133,6 +135,25 @@ fn find<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, hop: Hop, verdict: &Ver
         }
     }
     Flow { state: FlowState::NEW, report: true, decided: false }
+}
+
+/// Whether the pod that a flow was opened to has gone, so that its address may have another owner. TCP is left to its sequence
+/// numbers, and so survives a change of the pod's labels.
+#[inline(always)]
+fn has_lost_its_peer<F: FamilyMaps>(skb: Skb, entry: *mut CtEntry, packet: &mut Packet<F>, verdict: &Verdict) -> bool {
+    // SAFETY: as in `live`.
+    let (peer, flags) = unsafe { ((*entry).verdict_remote, (*entry).flags) };
+    if peer == verdict.remote || packet.proto == TCP || flags & CtFlags::LOOPBACK != 0 {
+        return false;
+    }
+    subprogram!(has_other_owner4, has_other_owner6, has_other_owner(skb, packet, peer)) != 0
+}
+
+/// The identity in a tunnel's header is not enough: a node that has lost its store must keep its flows.
+#[inline(always)]
+fn has_other_owner<F: FamilyMaps>(_: Skb, packet: &mut Packet<F>, peer: u32) -> bool {
+    let is_of_pod = peer >= FIRST_OF_PODS && !ebpf_abi::is_local(peer);
+    is_of_pod && ipcache::resolve::<F>(&packet.saddr()).identity != peer
 }
 
 #[inline(always)]

@@ -1,9 +1,10 @@
 //! The life of an entry: states, expiry, reopening, collection.
 
 use crate::{
-    fixture::{CLIENT, FAMILIES, Node, REDIRECT, SERVER, at, on_node, tcp_port},
-    packet::{ACK, FIN, RST, SYN, numbered_tcp, tcp, udp},
+    fixture::{CLIENT, FAMILIES, Node, PASS, REDIRECT, REMOTE, SERVER, at, on_node, remote_ip, tcp_port},
+    packet::{ACK, FIN, RST, SYN, frame, numbered_tcp, tcp, udp},
 };
+use datapath::Program;
 use datapath::conntrack::{self, Flow, Scope};
 use ebpf_abi::CtFlags;
 use model::{Direction, PortProto, Protocol};
@@ -130,6 +131,25 @@ fn a_verdict_is_remembered_only_while_policy_stands() {
         node.allow(1003, Direction::Egress, 0, PortProto::new(0, Protocol::Any));
         node.set_endpoint(&relabelled, false);
         node.dropped(133, |node| node.client_sends(&tcp(client, server, ACK)));
+    });
+}
+
+/// Regression: only the node of the pod that had gone forgot its flows.
+#[test]
+fn the_next_owner_of_an_address_gets_no_flow_of_the_last_one() {
+    on_node("owner", |node| {
+        for family in FAMILIES {
+            let (client, remote) = (at(node.client_ip(family), 40_000), at(remote_ip(family), 53));
+            let address = model::Prefix::host(remote.ip()).to_string();
+            let (reply, veth) = (frame(&udp(remote, client)), node.client.ifindex);
+            node.announce(&address, REMOTE, Some([192, 168, 0, 2].into()));
+            node.client_sends(&udp(client, remote));
+            assert_eq!(node.run(Program::LxcOut, &reply, veth, 0).action, PASS);
+            node.announce(&address, REMOTE + 1, Some([192, 168, 0, 2].into()));
+            node.dropped(133, |node| node.run(Program::LxcOut, &reply, veth, 0));
+            node.client_sends(&udp(client, remote));
+            assert_eq!(node.run(Program::LxcOut, &reply, veth, 0).action, PASS, "the pod may ask the new one");
+        }
     });
 }
 
