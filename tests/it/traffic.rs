@@ -189,6 +189,8 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("tenants' TLS", ingress::tls::of_one_namespace_harms_no_other)
         .step("gRPC", ingress::balancing::spreads_the_calls_of_one_grpc_connection)
         .step("configurations", ingress::configs::take_their_services_and_harm_no_other)
+        .step("calls for authorisation", ingress::configs::ask_for_authorisation_as_their_client)
+        .step("limits", ingress::configs::of_a_namespace_are_limited)
         .step("a rule's listener", ingress::configs::get_the_connections_of_a_rule)
         .destructive_step("outages", ingress::ways::outlive_agents_and_changes)
         .run();
@@ -206,6 +208,8 @@ fn envoy_serves_gateways_and_routes_between_pods() {
         .step("mistakes", gateways::mistakes_and_changes_cost_no_other_route_a_request)
         .in_both_families("TCP and UDP", gateways::streams_and_datagrams_follow_their_backends)
         .in_both_families("between pods", gateways::a_service_as_parent_keeps_the_source_and_its_policy)
+        .in_both_families("mirrors", gateways::a_mirror_meets_the_policy_of_its_client)
+        .step("a tenant's GRPCRoute", gateways::a_first_grpc_route_cuts_no_connection)
         .run();
 }
 

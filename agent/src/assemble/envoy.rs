@@ -43,6 +43,7 @@ pub(super) fn prepare(
         families: Families { ipv4: own.ipv4_alloc_cidr.is_some(), ipv6: own.ipv6_alloc_cidr.is_some() },
         marks: datapath::proxy::marks,
         upstream_marks: datapath::proxy::UPSTREAM_MARKS,
+        folder: folder.clone(),
         secret_copies: objects.connection().map(|_| args.gateway.secret_copies()).unwrap_or_default(),
         normalizes_paths: args.envoy.http_normalize_path,
         audit: args.policy_audit_mode,

@@ -6,8 +6,10 @@ mod config;
 mod dot_segments;
 mod joined_headers;
 mod routes;
+mod side_calls;
 mod tls;
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::{Direction, Families, ListenerRef, SecretCopies};
@@ -16,6 +18,7 @@ use statedb::Snapshot;
 use tables::{PolicyListener, Secret};
 
 pub(crate) use self::routes::closed as closed_routes;
+use crate::Folder;
 use crate::assignment::Assignment;
 use crate::bootstrap::ADMIN;
 use crate::configs::Configs;
@@ -33,6 +36,8 @@ pub struct Settings {
     pub marks: fn(Direction, u16) -> [u32; 2],
     /// The marks of the connections of CiliumEnvoyConfigs, and of those that a rule names.
     pub upstream_marks: [u32; 2],
+    /// Where Envoy makes its sockets.
+    pub folder: Folder,
     pub secret_copies: SecretCopies,
     pub normalizes_paths: bool,
     /// Whether denied requests pass all the same.
@@ -49,6 +54,8 @@ pub(crate) struct Translation<'a> {
     settings: &'a Settings,
     /// The names of its other resources begin with it.
     name: String,
+    /// The clusters whose detours the present object needs.
+    diverted: BTreeSet<String>,
     pub(crate) resources: Vec<Resource>,
     /// The clusters that get backends.
     pub(crate) assignments: Vec<Assignment>,
@@ -82,8 +89,8 @@ pub(crate) fn named_listener(row: &PolicyListener) -> Option<&ListenerRef> {
 
 impl<'a> Translation<'a> {
     pub(crate) fn new(secrets: &'a Snapshot<Secret>, settings: &'a Settings) -> Self {
-        let (name, resources, assignments, problems) = Default::default();
-        Self { secrets, settings, name, resources, assignments, problems }
+        let (name, diverted, resources, assignments, problems) = Default::default();
+        Self { secrets, settings, name, diverted, resources, assignments, problems }
     }
 
     pub(crate) fn add_listener(&mut self, row: &PolicyListener, configs: &Configs) {
@@ -126,7 +133,7 @@ impl<'a> Translation<'a> {
         };
         let mark = self.settings.upstream_marks[1];
         self.add_instance(
-            &config::Instance { config, ips: &configs.ips, mark, keeps_source: true },
+            &config::Instance { config, ips: &configs.ips, mark, keeps_source: true, ports_of_pods: None },
             |name, listener| {
                 let Some(fields) = listener.as_object_mut().filter(|_| name == named.name) else { return false };
                 fields.extend(config::fields_of(socket.clone()));

@@ -11,6 +11,9 @@ use crate::{Fields, Invalid, Kind, cluster_field, encode, rights, walk};
 const MAX_LISTENERS: usize = 64;
 const MAX_EXPRESSIONS: usize = 250_000;
 
+/// Ends the names of the resources that the agent adds for a cluster.
+pub const DETOUR: &str = "+detour";
+
 /// Resources that can be given to Envoy once they have addresses and names of their own.
 #[derive(Debug, Default)]
 pub struct Checked {
@@ -78,6 +81,9 @@ impl<'a> Checker<'a> {
         let kind =
             kind.ok_or("@type must be that of a Listener, RouteConfiguration, Cluster or Secret of Envoy's v3")?;
         let name = resource["name"].as_str().filter(|name| !name.is_empty()).ok_or("name is required")?;
+        if name.ends_with(DETOUR) {
+            return Err(format!("names that end in {DETOUR} are the agent's: choose another"));
+        }
         if !self.defined.insert((kind, name)) {
             return Err(format!("there is an earlier {kind} {name:?}: give each a name of its own"));
         }

@@ -8,7 +8,7 @@ mod kind;
 mod rights;
 mod walk;
 
-pub use check::{Checked, backends_of, check, secret_of};
+pub use check::{Checked, DETOUR, backends_of, check, secret_of};
 pub use kind::{Kind, encode, typed};
 pub use rights::READS_ENVIRONMENT;
 pub use walk::{Fields, Invalid, cluster_field, walk};

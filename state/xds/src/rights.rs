@@ -37,13 +37,15 @@ const ONLY_CLUSTERWIDE: [(&str, &[&str]); 14] = [
 ];
 
 /// Packages below `envoy.extensions.` that run code, write files, or choose sockets and clusters.
-const CLUSTERWIDE_PACKAGES: [&str; 6] = [
+const CLUSTERWIDE_PACKAGES: [&str; 8] = [
     "access_loggers.file",
     "access_loggers.grpc",
     "filters.http.ext_proc",
     "filters.http.lua",
+    "filters.http.original_src",
     "filters.listener.original_src",
     "filters.network.set_filter_state",
+    "http.original_ip_detection.custom_header",
 ];
 
 /// SO_KEEPALIVE, and TCP's idle time, interval and count for it, each with its level. Another, SO_MARK, says who has sent a packet.

@@ -6,6 +6,7 @@ use model::{Direction, EnvoyConfig};
 use serde_json::{Value, json};
 use xds::Fields;
 
+use super::side_calls::{self, Detours};
 use super::{SO_MARK, SOL_SOCKET, Translation, chains, clusters, dot_segments, filter};
 use crate::access_log;
 use crate::assignment::Assignment;
@@ -23,6 +24,8 @@ pub(super) struct Instance<'a> {
     /// Of its connections to backends.
     pub(super) mark: u32,
     pub(super) keeps_source: bool,
+    /// The ports at which it does; `None` for all.
+    pub(super) ports_of_pods: Option<&'a [u16]>,
 }
 
 /// Routes that a listener asks for.
@@ -34,12 +37,13 @@ struct UsedRoutes {
 impl Translation<'_> {
     /// `port_of` has the first of the two ports of a listener that a Service leads to.
     pub(crate) fn add_config(&mut self, config: &EnvoyConfig, ips: &[IpAddr], port_of: impl Fn(&str) -> Option<u16>) {
+        let ports_of_pods: Vec<u16> = config.listeners.iter().filter_map(|name| Some(port_of(name)? + 1)).collect();
         // The address of a client is of no use for a backend of the other family, so each family has a copy.
         for ips in ips.chunks(if config.keeps_source { 1 } else { 2 }) {
             let family = if config.keeps_source && ips[0].is_ipv6() { "+ipv6" } else { "" };
             self.name = format!("{CONFIG}{}/{}{family}", config.name.namespace, config.name.name);
             let instance =
-                Instance { config, ips, mark: self.settings.upstream_marks[0], keeps_source: config.keeps_source };
+                Instance { config, ips, mark: self.settings.upstream_marks[0], keeps_source: config.keeps_source, ports_of_pods: Some(&ports_of_pods) };
             self.add_instance(&instance, |name, listener| bind(listener, &instance, port_of(name)));
         }
     }
@@ -78,6 +82,18 @@ impl Translation<'_> {
                 self.push(Kind::Routes, &format!("{own}/{name}"), table);
             }
         }
+        self.add_detours(instance, &all);
+    }
+
+    fn add_detours(&mut self, instance: &Instance<'_>, all: &[Value]) {
+        let detours = Detours { folder: &self.settings.folder.0, mark: instance.mark, ports_of_pods: instance.ports_of_pods };
+        let diverted = std::mem::take(&mut self.diverted);
+        for definition in all.iter().filter(|it| Kind::of(it) == Some(Kind::Cluster)) {
+            let cluster = format!("{}/{}", self.name, definition["name"].as_str().unwrap_or_default());
+            if diverted.contains(&cluster) {
+                self.resources.extend(detours.resources(&cluster, definition));
+            }
+        }
     }
 
     fn is_of_rule(&self) -> bool {
@@ -103,6 +119,9 @@ impl Translation<'_> {
         let walked = xds::walk(resource, &mut |message, _, fields| {
             if let Some(Value::String(cluster)) = xds::cluster_field(message).and_then(|field| fields.get_mut(field)) {
                 *cluster = format!("{}/{cluster}", self.name);
+            }
+            if instance.keeps_source {
+                self.diverted.extend(side_calls::divert(message, fields));
             }
             match message {
                 "Rds" => {

@@ -92,3 +92,39 @@ pub(crate) fn get_the_connections_of_a_rule(cluster: &Cluster) -> Result<()> {
     }
     cluster.explains(client, near.at(false, PORT), "the listener web of CiliumEnvoyConfig demo/named")
 }
+
+/// Regression: the call came from the ingress address.
+pub(crate) fn ask_for_authorisation_as_their_client(cluster: &Cluster) -> Result<()> {
+    let near = json!({"name": "demo/near:80", "type": "EDS"});
+    let mut guarded = config("guarded", Some("guarded"), near);
+    let forged = json!({"headers_to_add": [{"key": "X-Causeway-Client", "value": cluster.near.ip(false)}]});
+    let asked = json!({"server_uri": {"uri": "http://far", "cluster": "demo/far", "timeout": "0.5s"}, "authorization_request": forged});
+    let filter = typed("extensions.filters.http.ext_authz.v3.ExtAuthz", json!({"http_service": asked}));
+    let manager = &mut guarded["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
+    manager["httpFilters"][0] = json!({"name": "authorisation", "typed_config": filter});
+    let _file = Objects::new(cluster, "guarded", &[service("guarded", &json!({"app": "far"})), guarded])?;
+    let at = addresses(cluster, "demo/guarded", false, 1)?.cluster_ip;
+    let only = |app: &str| [spec("app=far", "ingress", &[json!({"fromEndpoints": [{"matchLabels": {"app": app}}]})])];
+    let _policy = Policy::new(cluster, &only("client"))?;
+    gets(&cluster.near, at, "GET /", "403")?;
+    gets(&cluster.client, at, "GET /", "near").map(drop)
+}
+
+/// Regression: one cluster made the node's Envoy grow by 300 MiB, and nothing limited their number.
+pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
+    let ring = |number: usize, size: u32| {
+        let backends = json!({"service_name": "demo/near:80"});
+        let ring = json!({"minimum_ring_size": size});
+        json!({"name": format!("ring-{number}"), "type": "EDS", "eds_cluster_config": backends, "lb_policy": "RING_HASH", "ring_hash_lb_config": ring})
+    };
+    let file = Objects::new(cluster, "large", &[config("large", None, ring(0, 8_388_608))])?;
+    cluster.shows("statedb show alarms", "minimum_ring_size may be at most 65536")?;
+
+    let mut many = config("large", None, ring(0, 65_536));
+    let more = (1..100).map(|number| typed("config.cluster.v3.Cluster", ring(number, 65_536)));
+    many["spec"]["resources"].as_array_mut().expect("it has resources").extend(more);
+    file.change(&[many])?;
+    cluster.shows("statedb show alarms", "demo/large: it is not served, because its namespace would take more than 128 MiB")?;
+    ensure!(!cluster.causeway("envoy config")?.contains("ring-0"), "Envoy has got it");
+    Ok(())
+}

@@ -2,9 +2,9 @@
 //! Cilium have reported, and what the suite leaves out.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, TcpListener};
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
 use testbed::http::{Client, header, loses_nothing};
@@ -342,4 +342,31 @@ pub(crate) fn a_service_as_parent_keeps_the_source_and_its_policy(cluster: &Clus
     gets(client, at, "GET /public\nx-beta: yes", "far")?;
     // Its connection to the backend is dropped, so the time runs out.
     gets(&cluster.near, at, "GET /public\nx-beta: yes", "504").map(drop)
+}
+
+/// Regression: the copy came from the ingress address, and passed the client's policy.
+pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    const SPY: u16 = 8099;
+    let spy = cluster.far.enter(|| TcpListener::bind(cluster.far.at(ipv6, SPY)))?;
+    spy.set_nonblocking(true)?;
+    let mut watched = service("spy", &json!({"app": "far"}));
+    watched["spec"]["ports"][0]["targetPort"] = SPY.into();
+    let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "spy", "port": 80}}});
+    let mut copying = route("HTTPRoute", "copying", ("", ""), json!([{"backendRefs": to("copied", 80), "filters": [mirror]}]));
+    copying["spec"]["parentRefs"] = json!([{"group": "", "kind": "Service", "name": "copied", "port": 80}]);
+    let _objects = Objects::new(cluster, "mirror", &[service("copied", &json!({"app": "near"})), watched, copying])?;
+    let (client, at) = (&cluster.client, addresses(cluster, "demo/copied", ipv6, 1)?.cluster_ip);
+    let source_of_copy = || {
+        gets(client, at, "GET /", "near")?;
+        std::thread::sleep(SETTLE / 25);
+        anyhow::Ok(spy.accept().ok().map(|(_, source)| source.ip()))
+    };
+    let source = wait_until("a copy arrives", SETTLE * 2, || source_of_copy()?.context("none has"))?;
+    ensure!(source == client.ip(ipv6), "the copy comes from {source}");
+
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[json!({"toEndpoints": [{"matchLabels": {"app": "near"}}]})])])?;
+    wait_until("the policy applies", SETTLE, || client.is_dropped(cluster.far.at(ipv6, SPY), Reason::Policy))?;
+    while spy.accept().is_ok() {}
+    ensure!(source_of_copy()?.is_none(), "a copy has passed the client's policy");
+    Ok(())
 }
