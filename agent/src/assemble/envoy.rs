@@ -70,6 +70,7 @@ pub(super) fn prepare(
         policy: tables.policy_map.read.clone(),
         aggregates: controllers::policy_options(args).aggregates,
         ports: envoy::Ports::open(datapath::proxy::CONFIG_PORTS, is_free, args.state_dir.join("envoy-ports.snap")),
+        namespace_limit: args.envoy.namespace_limit(args.defaults()),
         redirects: tables.service_listeners.write.clone(),
     });
     let (is_needed, need) = watch::channel(false);

@@ -153,6 +153,8 @@ mod tests {
                 services,
                 backend_ports,
                 resources,
+                memory: 0,
+                listens_on_host: false,
                 listeners,
                 backends,
                 secrets,

@@ -88,7 +88,7 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
             follower.redirect(&core, is_down || !has_work || (is_settled && core.is_done(false)), now);
         }
         if outgoing.is_empty() {
-            let mut all = core.alarms(follower.as_ref().map_or(&[], Follower::problems));
+            let mut all = core.alarms(&follower.as_ref().map(Follower::problems).unwrap_or_default());
             all.extend(is_down.then(|| Alarm::new("envoy/down", DOWN)));
             tables::replace_alarms(&alarms, &mut raised, all);
         }

@@ -3,6 +3,10 @@
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
+use model::{Defaults, NewDefault};
+
+use crate::NamespaceLimit;
+
 /// Envoy.
 #[derive(Debug, Clone, clap::Args)]
 #[group(id = "envoy")]
@@ -19,6 +23,10 @@ pub struct Options {
     /// Judge and pass on paths without dot segments and repeated slashes, and redirect those with escaped slashes
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub http_normalize_path: bool,
+    /// What the Ingresses, Gateways and CiliumEnvoyConfigs of one namespace may take of Envoy's memory, by an estimate; 0 for no limit
+    /// [default: 128]
+    #[arg(long, value_name = "MIB")]
+    pub envoy_namespace_limit: Option<usize>,
 }
 
 /// Who runs the node's Envoy.
@@ -33,6 +41,13 @@ pub enum Provider {
 pub struct Folder(pub PathBuf);
 
 impl Options {
+    pub fn namespace_limit(&self, defaults: Defaults) -> NamespaceLimit {
+        NamespaceLimit {
+            mebibytes: self.envoy_namespace_limit.unwrap_or(NamespaceLimit::DEFAULT_MEBIBYTES),
+            is_enforced: self.envoy_namespace_limit.is_some() || defaults.have(NewDefault::EnvoyLimitsForNamespaces),
+        }
+    }
+
     /// `None` if the node has no Envoy.
     pub fn provider(&self) -> Option<Provider> {
         if self.external_envoy_proxy {

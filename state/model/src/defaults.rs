@@ -41,6 +41,10 @@ pub enum NewDefault {
     PublishedAbilitiesOnly,
     /// Services and Ingresses are closed wherever Cilium or ingress-nginx would close them for their annotations.
     AskedRestrictions,
+    /// A namespace uses only listed fields of Envoy, and a limited part of its memory.
+    EnvoyLimitsForNamespaces,
+    /// A Gateway's listener for HTTPS offers HTTP/2 if it admits GRPCRoutes, and not only once it has one.
+    Http2BeforeRoutes,
 }
 
 // === impl Defaults ===
@@ -100,7 +104,7 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 13] = [
+    pub const ALL: [Self; 15] = [
         Self::AllDevices,
         Self::SourcesByRoute,
         Self::LocalRoutesAreHost,
@@ -114,6 +118,8 @@ impl NewDefault {
         Self::FlowMapsByProtocol,
         Self::PublishedAbilitiesOnly,
         Self::AskedRestrictions,
+        Self::EnvoyLimitsForNamespaces,
+        Self::Http2BeforeRoutes,
     ];
 
     pub fn since(self) -> Release {
@@ -129,7 +135,7 @@ impl NewDefault {
             | Self::LimitsForLargePolicies
             | Self::StrictProxyFields
             | Self::FlowMapsByProtocol => Release::V0_3,
-            Self::PublishedAbilitiesOnly | Self::AskedRestrictions => Release::V0_4,
+            Self::PublishedAbilitiesOnly | Self::AskedRestrictions | Self::EnvoyLimitsForNamespaces | Self::Http2BeforeRoutes => Release::V0_4,
         }
     }
 }

@@ -24,6 +24,10 @@ pub struct EnvoyConfig {
     pub backend_ports: Vec<ServiceRef>,
     /// A JSON array, which has been checked.
     pub resources: Arc<str>,
+    /// About how many bytes of Envoy's memory they take.
+    pub memory: usize,
+    /// Whether a listener has an address of its own, on the host's network.
+    pub listens_on_host: bool,
     /// The names of the listeners among them.
     pub listeners: Vec<String>,
     /// What they refer to.

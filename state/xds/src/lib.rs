@@ -3,12 +3,16 @@
 //! [`check`] reads the resources of a CiliumEnvoyConfig, [`walk`] visits each message of one, and [`encode`] makes the bytes
 //! for Envoy. Nothing here does I/O.
 
+mod allowed;
 mod check;
 mod kind;
+mod memory;
 mod rights;
 mod walk;
 
+pub use allowed::check_allowed;
 pub use check::{Checked, DETOUR, backends_of, check, secret_of};
 pub use kind::{Kind, encode, typed};
+pub use memory::memory_of;
 pub use rights::READS_ENVIRONMENT;
 pub use walk::{Fields, Invalid, cluster_field, walk};

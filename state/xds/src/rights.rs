@@ -1,4 +1,6 @@
-//! What a CiliumEnvoyConfig may not say. Envoy runs as root on the node's network, and serves every namespace.
+//! What a CiliumEnvoyConfig may not say with any defaults. Envoy runs as root on the node's network, and serves every namespace.
+//!
+//! With the defaults of 0.4.0, a namespace may use only what [`allowed`](crate::allowed) lists.
 
 use serde_json::Value;
 

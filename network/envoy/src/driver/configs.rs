@@ -6,17 +6,20 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::{
-    Aggregates, ClusterName, Direction, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity, PortProto, Protocol,
+    Aggregates, ClusterName, Direction, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity, PortPrefix, PortProto, Protocol,
 };
 use statedb::{Changes, Initializer, Reader, Watch, Writer};
 use tables::{EnvoyBackends, NodeRow, PolicyLookup, PolicyMapRow, PolicyVerdict, RoutingObject, ServiceListeners};
 use tokio::sync::watch;
 
+use crate::NamespaceLimit;
 use crate::configs::{Configs, Ports};
 use crate::core::Core;
 
 /// Longest wait for Envoy before Services lead to listeners all the same. After a start no frontend changes until then.
 const ANSWER: Duration = Duration::from_secs(5);
+const UNGUARDED: &str =
+    "it listens on the host's network, where the policies for reserved:ingress do NOT limit its clients: use the host firewall";
 
 pub struct ConfigInputs {
     pub objects: Reader<RoutingObject>,
@@ -31,6 +34,7 @@ pub struct ConfigInputs {
     pub policy: Reader<PolicyMapRow>,
     pub aggregates: Aggregates,
     pub ports: Ports,
+    pub namespace_limit: NamespaceLimit,
     pub redirects: Writer<ServiceListeners>,
 }
 
@@ -47,6 +51,9 @@ pub(super) struct Follower {
     /// Since when the redirects in the table may be outdated.
     outdated_since: Option<Instant>,
     problems: Vec<(EnvoyConfigName, String)>,
+    beyond_limit: Vec<(EnvoyConfigName, String)>,
+    /// The objects that listen on the host's network.
+    on_host: Vec<EnvoyConfigName>,
 }
 
 impl Follower {
@@ -61,6 +68,8 @@ impl Follower {
             announced: Some(inputs.redirects.announce("envoy")),
             outdated_since: None,
             problems: Vec::new(),
+            beyond_limit: Vec::new(),
+            on_host: Vec::new(),
             inputs,
         }
     }
@@ -73,10 +82,13 @@ impl Follower {
         let Some(node) = node.filter(|_| objects.is_initialised() && !is_same) else { return false };
         let labels = (self.inputs.labels)(&node);
         let ours = objects.iter().filter_map(|row| row.config()).filter(|config| config.nodes.matches(&labels));
-        let configs = Configs {
+        let mut configs = Configs {
             by_name: ours.map(|it| (it.name.clone(), Arc::clone(it))).collect(),
             ips: node.ingress_ips().collect(),
         };
+        let is_served = |name: &EnvoyConfigName| core.configs().is_some_and(|served| served.by_name.contains_key(name));
+        self.beyond_limit = self.inputs.namespace_limit.apply(&mut configs.by_name, is_served);
+        self.on_host = configs.by_name.values().filter(|it| it.listens_on_host).map(|it| it.name.clone()).collect();
         self.inputs.ports.assign(&configs);
         core.handle_configs(configs);
         self.node = Some(node);
@@ -130,8 +142,18 @@ impl Follower {
         &self.inputs.ports
     }
 
-    pub(super) fn problems(&self) -> &[(EnvoyConfigName, String)] {
-        &self.problems
+    pub(super) fn problems(&self) -> Vec<(EnvoyConfigName, String)> {
+        let unguarded = self.on_host.iter().filter(|_| self.limits_clients_of_ingress());
+        let unguarded = unguarded.map(|name| (name.clone(), UNGUARDED.to_owned()));
+        self.problems.iter().chain(&self.beyond_limit).cloned().chain(unguarded).collect()
+    }
+
+    fn limits_clients_of_ingress(&self) -> bool {
+        let policy = self.inputs.policy.snapshot();
+        let of_ingress = policy.range(|key| key.set.cmp(&NumericIdentity::INGRESS));
+        let rows: Vec<_> = of_ingress.filter(|row| row.key.direction == Direction::Ingress).collect();
+        let admits_all = rows.iter().any(|row| row.key.remote.get() == 0 && row.key.port == PortPrefix::ALL);
+        !rows.is_empty() && (!admits_all || rows.iter().any(|row| row.verdict != PolicyVerdict::Allow))
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {

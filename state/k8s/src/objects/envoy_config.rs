@@ -2,25 +2,36 @@
 
 use std::sync::Arc;
 
-use model::{EnvoyConfig, EnvoyConfigName, ServiceName, ServiceRedirect, ServiceRef, UdpRoute};
+use model::{Defaults, EnvoyConfig, EnvoyConfigName, NewDefault, ServiceName, ServiceRedirect, ServiceRef, UdpRoute};
 use serde_json::Value;
 
 use super::ObjectKey;
 use super::policy::selector;
-use crate::Refused;
 use crate::strict::{Fields, PathValue};
+use crate::{Refused, Remark};
 
 const KEEPS_SOURCE: &str = "cec.cilium.io/use-original-source-address";
 
-pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<EnvoyConfig, Refused> {
+pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(EnvoyConfig, Vec<Remark>), Refused> {
     let mut spec = PathValue::spec(value)?.fields()?;
     let [services, backends, resources, nodes] =
         ["services", "backendServices", "resources", "nodeSelector"].map(|it| spec.take(it));
     spec.finish()?;
     let resources = resources.ok_or_else(|| Refused::at("spec", "resources is required"))?;
     resources.items()?;
-    let checked = xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace)
-        .map_err(|invalid| Refused::at(format!("{}{}", resources.path, invalid.path), invalid.rule))?;
+    let refused = |invalid: xds::Invalid| Refused::at(format!("{}{}", resources.path, invalid.path), invalid.rule);
+    let mut checked = xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace).map_err(refused)?;
+    let mut remarks = Vec::new();
+    if !key.namespace.is_empty()
+        && let Err(beyond) = xds::check_allowed(&mut checked.resources).map_err(refused)
+    {
+        if defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+            return Err(beyond);
+        }
+        let rule = format!("newer defaults will refuse this object: {}", beyond.rule);
+        remarks.push(Remark { path: beyond.path, rule, degrades: false });
+    }
+    let text = serde_json::to_string(&checked.resources).expect("a value is always JSON");
     let [services, backends] = [services, backends].map(|list| list.map_or(Ok(Vec::new()), |list| list.items()));
     let mut config = EnvoyConfig {
         name: EnvoyConfigName { namespace: Arc::clone(&key.namespace), name: Arc::clone(&key.name) },
@@ -29,7 +40,9 @@ pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<EnvoyConfig, Refus
         keeps_source: keeps_source(&value["metadata"])?,
         services: Vec::new(),
         backend_ports: Vec::new(),
-        resources: Value::from(checked.resources).to_string().into(),
+        memory: xds::memory_of(&checked.resources, text.len()),
+        listens_on_host: checked.resources.iter().any(|resource| resource["address"]["socket_address"].is_object()),
+        resources: text.into(),
         listeners: checked.listeners,
         backends: checked.backends,
         secrets: checked.secrets,
@@ -48,7 +61,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey) -> Result<EnvoyConfig, Refus
         fields.finish()?;
         config.backend_ports.extend(ports.into_iter().map(|port| ServiceRef { service: service.clone(), port }));
     }
-    Ok(config)
+    Ok((config, remarks))
 }
 
 fn udp_route(metadata: &Value, key: &ObjectKey) -> Result<Option<UdpRoute>, Refused> {

@@ -35,7 +35,8 @@ pub(super) fn parse(key: &ObjectKey, value: &Value, options: &ParseOptions) -> R
         INGRESS_CLASS => (RoutingSpec::Class { is_default: ingress::is_default_class(value) }, Vec::new()),
         Ingress::KIND => ingress::parse(value, key, options.defaults)
             .map(|(ingress, remarks)| (RoutingSpec::Ingress(Arc::new(ingress)), remarks))?,
-        _ => (RoutingSpec::Config(Arc::new(envoy_config::parse(value, key)?)), Vec::new()),
+        _ => envoy_config::parse(value, key, options.defaults)
+            .map(|(config, remarks)| (RoutingSpec::Config(Arc::new(config)), remarks))?,
     };
     let ObjectKey { kind, namespace, name } = key.clone();
     Ok(Verdict::Taken(Box::new(Object::Routing(RoutingObject { kind, namespace, name, spec })), remarks))

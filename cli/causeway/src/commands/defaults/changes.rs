@@ -71,6 +71,8 @@ fn rows(older: Defaults, newer: Defaults, given: &Value) -> Result<Vec<(String, 
     Ok(rows)
 }
 
+const WITH_ENVOY_CONFIGS: [&str; 3] = ["enable-envoy-config", "enable-ingress-controller", "enable-gateway-api"];
+
 pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
     let has_tunnel = options.get("routing-mode") != "native";
     match default {
@@ -80,6 +82,8 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::XdpSelectsBackends => !["", "disabled"].contains(&options.get("bpf-lb-acceleration")),
         NewDefault::LocalRoutesAreHost => !options.is_on("enable-host-firewall"),
         NewDefault::GatewayFailover => options.is_on("enable-egress-gateway"),
+        NewDefault::EnvoyLimitsForNamespaces => WITH_ENVOY_CONFIGS.iter().any(|option| options.is_on(option)),
+        NewDefault::Http2BeforeRoutes => options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn"),
         NewDefault::SourcesByRoute
         | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies
@@ -129,6 +133,13 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::PublishedAbilitiesOnly => {
             "Pods reach the addresses of Cilium's nodes, and of nodes that run 0.3.0 or older, beside the tunnel. Without \
              masquerading, the network must then carry the addresses of pods"
+        }
+        NewDefault::EnvoyLimitsForNamespaces => {
+            "CiliumEnvoyConfigs of namespaces may use only listed fields of Envoy, and the objects of a namespace 128 MiB of its memory. \
+             Alarms name the objects that would not be served"
+        }
+        NewDefault::Http2BeforeRoutes => {
+            "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
         }
         NewDefault::AskedRestrictions => {
             "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \

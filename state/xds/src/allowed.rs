@@ -1,0 +1,99 @@
+//! The fields that a namespace may use, and their bounds. A field that a later Envoy adds stays closed until it is listed.
+
+use std::collections::BTreeMap;
+use std::sync::LazyLock;
+
+use serde_json::Value;
+
+use crate::{Fields, Invalid, walk};
+
+#[derive(Debug, Clone, Copy)]
+enum Bound {
+    None,
+    AtMost(f64),
+    SecondsAtLeast(f64),
+}
+
+/// By message and field.
+static ALLOWED: LazyLock<BTreeMap<(&str, &str), Bound>> = LazyLock::new(|| {
+    let mut allowed = BTreeMap::new();
+    for line in include_str!("allowed_fields.txt").lines().filter(|line| !line.starts_with('#')) {
+        let Some((message, fields)) = line.split_once(' ') else { continue };
+        allowed.extend(fields.split(' ').map(entry).map(|(field, bound)| ((message, field), bound)));
+    }
+    allowed
+});
+
+fn entry(word: &str) -> (&str, Bound) {
+    let number = |text: &str| text.parse().expect("a test reads the list");
+    match (word.split_once("<="), word.split_once(">=")) {
+        (Some((field, most)), _) => (field, Bound::AtMost(number(most))),
+        (_, Some((field, least))) => (field, Bound::SecondsAtLeast(number(least))),
+        _ => (word, Bound::None),
+    }
+}
+
+/// Takes resources that have passed [`check`](crate::check).
+///
+/// # Errors
+/// The first field that is not allowed in a namespace. Its path begins with the index of the resource.
+pub fn check_allowed(resources: &mut [Value]) -> Result<(), Invalid> {
+    for (index, resource) in resources.iter_mut().enumerate() {
+        walk(resource, &mut |message, _, fields| check_fields(message, fields))
+            .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
+    }
+    Ok(())
+}
+
+fn check_fields(message: &str, fields: &Fields) -> Result<(), String> {
+    for (field, value) in fields.iter().filter(|(field, _)| *field != "@type") {
+        let rule = match ALLOWED.get(&(message, field.as_str())) {
+            None => "is allowed only".to_owned(),
+            Some(Bound::AtMost(most)) if number(value).is_none_or(|it| it > *most) => {
+                format!("may be at most {most}, except")
+            }
+            Some(Bound::SecondsAtLeast(least)) if number(value).is_none_or(|it| it < *least) => {
+                format!("must be at least {least}s, except")
+            }
+            Some(_) => continue,
+        };
+        return Err(format!("{field} {rule} in a CiliumClusterwideEnvoyConfig"));
+    }
+    Ok(())
+}
+
+/// Protobuf's JSON also has numbers as text, and durations as seconds with `s`.
+pub(crate) fn number(value: &Value) -> Option<f64> {
+    let number = value.as_f64().or_else(|| value.as_str()?.trim_end_matches('s').parse().ok());
+    number.filter(|number| number.is_finite())
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+    use crate::Kind;
+
+    #[test]
+    fn each_listed_field_is_one_of_envoys() {
+        for (message, field) in ALLOWED.keys() {
+            let mut named = crate::kind::all_messages().filter(|it| it.full_name() == format!("{}.{message}", it.package_name()));
+            assert!(named.any(|it| it.get_field_by_name(field).is_some()), "{message} {field}");
+        }
+    }
+
+    #[test]
+    fn a_field_must_be_listed_and_within_its_bounds() {
+        for (field, value, refusal) in [
+            ("ring_hash_lb_config", json!({"minimum_ring_size": 65_536}), ""),
+            ("ring_hash_lb_config", json!({"minimum_ring_size": "8388608"}), "minimum_ring_size may be at most 65536"),
+            ("outlier_detection", json!({"interval": "0.001s"}), "interval must be at least 1s"),
+            ("preconnect_policy", json!({}), "preconnect_policy is allowed only in a CiliumClusterwideEnvoyConfig"),
+        ] {
+            let checked = check_allowed(&mut [json!({"@type": Kind::Cluster.url(), "name": "a", field: value})]);
+            let rule = checked.err().map(|invalid| invalid.rule).unwrap_or_default();
+            assert!(rule.starts_with(refusal) && rule.is_empty() == refusal.is_empty(), "{field}: {rule}");
+        }
+    }
+}

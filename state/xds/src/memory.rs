@@ -1,0 +1,36 @@
+//! Estimates what resources take of Envoy's memory.
+
+use serde_json::Value;
+
+use crate::Kind;
+use crate::allowed::number;
+
+/// More than it takes, so that the limit for a namespace also leaves ports to others.
+const LISTENER: usize = 128 << 10;
+const CLUSTER: usize = 32 << 10;
+const PER_BYTE_OF_JSON: usize = 10;
+const RING_ENTRY: usize = 40;
+const MAGLEV_ENTRY: usize = 16;
+/// Envoy's defaults.
+const RING_SIZE: f64 = 1024.0;
+const MAGLEV_SIZE: f64 = 65_537.0;
+
+/// In bytes. `json_len` is the length of the resources' text.
+pub fn memory_of(resources: &[Value], json_len: usize) -> usize {
+    let of_kind = |kind| resources.iter().filter(move |it| Kind::of(it) == Some(kind));
+    let clusters = of_kind(Kind::Cluster).map(|cluster| table(cluster).saturating_add(CLUSTER));
+    let all = clusters.fold(json_len * PER_BYTE_OF_JSON, usize::saturating_add);
+    all.max(of_kind(Kind::Listener).count() * LISTENER)
+}
+
+fn table(cluster: &Value) -> usize {
+    let is = |name: &str, number: u8| cluster["lb_policy"] == name || cluster["lb_policy"] == number;
+    let (entries, entry) = if is("RING_HASH", 2) {
+        (number(&cluster["ring_hash_lb_config"]["minimum_ring_size"]).unwrap_or(RING_SIZE), RING_ENTRY)
+    } else if is("MAGLEV", 5) {
+        (number(&cluster["maglev_lb_config"]["table_size"]).unwrap_or(MAGLEV_SIZE), MAGLEV_ENTRY)
+    } else {
+        return 0;
+    };
+    (entries as usize).saturating_mul(entry)
+}
