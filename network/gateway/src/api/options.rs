@@ -9,7 +9,7 @@ pub struct Options {
     /// Serve the Gateways of classes with the controller io.cilium/gateway-controller, and routes whose parent is a Service
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_gateway_api: bool,
-    /// Offer HTTP/2 on all listeners for HTTPS, and not only on those with a GRPCRoute; it implies the next option
+    /// Offer HTTP/2 on all listeners for HTTPS, and not only on those that admit GRPCRoutes; it implies the next option
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub enable_gateway_api_alpn: bool,
     /// Backends of HTTPRoutes get HTTP/2 if their port has the appProtocol kubernetes.io/h2c, and otherwise HTTP/1.1
@@ -42,6 +42,8 @@ pub struct Options {
     /// The labels of the nodes that listen there [default: all nodes]
     #[arg(long, default_value = "", value_name = "KEY=VALUE,...", value_parser = labels, hide_default_value = true)]
     pub gateway_api_hostnetwork_nodelabelselector: Box<[(String, String)]>,
+    #[arg(skip)]
+    pub defaults: model::Defaults,
 }
 
 impl Options {

@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::NewDefault;
+
 use super::attach::Attached;
 use super::listeners::{Entry, Mode};
 use super::routes::Context;
@@ -29,8 +31,7 @@ impl Port<'_> {
             match (&entry.mode, entry.tls.clone().transpose()) {
                 (Ok(Mode::Http), _) => plain.hosts.extend(self.table(entry, self.context).hosts),
                 (Ok(Mode::Https), Ok(Some(tls))) => {
-                    let has_grpc = self.attached(entry).any(|(at, _)| self.routes[at].meta.kind == kind::GRPC);
-                    let offers_http2 = has_grpc || self.options.enable_gateway_api_alpn;
+                    let offers_http2 = self.offers_http2(entry);
                     let protocol = if offers_http2 { Protocol::Http1 } else { self.context.protocol };
                     let table = self.table(entry, Context { is_secure: true, protocol, ..self.context });
                     let (tls, serves) = (Termination { offers_http2, ..tls }, Serves::Requests(table.name.clone()));
@@ -47,6 +48,15 @@ impl Port<'_> {
             listener.tables.push(plain);
         }
         listener
+    }
+
+    /// A change of this ends the listener's connections, so it must not be up to the namespaces of the routes.
+    fn offers_http2(&self, entry: &Entry<'_>) -> bool {
+        let is_for_grpc = match self.options.defaults.have(NewDefault::Http2BeforeRoutes) {
+            true => entry.kinds.contains(&kind::GRPC),
+            false => self.attached(entry).any(|(at, _)| self.routes[at].meta.kind == kind::GRPC),
+        };
+        is_for_grpc || self.options.enable_gateway_api_alpn
     }
 
     /// A route does not get the hosts for which the port has a more specific listener.

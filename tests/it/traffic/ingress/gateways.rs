@@ -370,3 +370,36 @@ pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: b
     ensure!(source_of_copy()?.is_none(), "a copy has passed the client's policy");
     Ok(())
 }
+
+/// Regression: the listener began to offer HTTP/2, so Envoy drained the connections of all its namespaces.
+pub(crate) fn a_first_grpc_route_cuts_no_connection(cluster: &Cluster) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (chain, key) = Authority::new(folder.path(), vec!["shop.example".to_owned()])?.issue("server")?;
+    let stored = secret("shop", &std::fs::read_to_string(chain)?, &std::fs::read_to_string(key)?);
+    let tls = json!({"certificateRefs": [{"name": "shop"}]});
+    let all = json!({"namespaces": {"from": "All"}});
+    let (edge, at) = gateway(205, json!([{"name": "all", "port": 443, "protocol": "HTTPS", "tls": tls, "allowedRoutes": all}]));
+    let _objects = Objects::new(cluster, "shop", &[edge, stored, route("HTTPRoute", "shop", ("", ""), json!([rule("/", "far")]))])?;
+    let ask = |host: &str, path: &str| {
+        let to = format!("--resolve {host}:443:{} https://{host}{path}", at(false, 443).ip());
+        cluster.outside.run(&format!("curl -ksS --http1.1 -m 20 --noproxy '*' -o /dev/null -w '%{{http_code}}' {to}"))
+    };
+    let answers = |host, wanted: &str| {
+        wait_until(&format!("{host} answers {wanted}"), SETTLE * 2, || {
+            let status = ask(host, "/")?;
+            ensure!(status == wanted, "{status}");
+            Ok(())
+        })
+    };
+    answers("shop.example", "200")?;
+    std::thread::scope(|scope| {
+        // Envoy drains for five seconds.
+        let slow = scope.spawn(|| ask("shop.example", "/milliseconds/8000"));
+        std::thread::sleep(SETTLE / 10);
+        let grpc = in_namespace("tenant", route("GRPCRoute", "calls", ("", "calls.example"), json!([{}])));
+        let _tenant = Objects::new(cluster, "calls", &[grpc])?;
+        answers("calls.example", "503")?;
+        ensure!(slow.join().expect("it does not panic")? == "200");
+        Ok(())
+    })
+}
