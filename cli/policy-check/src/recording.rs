@@ -1,6 +1,7 @@
 //! The connections in some recorded flows. Pods with the same labels count as one, because policy cannot tell them apart.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 
 use hubble_flows::pb::{self, DropReason, TraceReason, TrafficDirection, Verdict};
 use hubble_flows::{EndpointFields, kind, time};
@@ -19,6 +20,9 @@ pub struct Recording {
     pod_names: BTreeSet<End>,
     /// The clusters of the nodes that saw the flows.
     observers: BTreeSet<String>,
+    /// The times of the first and the last flow that each node saw pass.
+    spans: BTreeMap<String, RangeInclusive<i64>>,
+    requests: u64,
 }
 
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -45,6 +49,11 @@ impl Recording {
     /// If there are too many different connections.
     pub fn add(&mut self, flow: &pb::Flow) -> Result<(), String> {
         let Some(is_denied) = is_denied(flow) else { return Ok(()) };
+        self.requests += u64::from(flow.http().is_some());
+        if let Some(at) = flow.time.filter(|_| !is_denied && self.spans.len() < MAX_CONNECTIONS).map(time::nanos) {
+            let span = self.spans.entry(flow.node_name.clone()).or_insert(at..=at);
+            *span = at.min(*span.start())..=at.max(*span.end());
+        }
         let Some(key) = self.key(flow) else { return Ok(()) };
         self.observers.extend(flow.node_name.split_once('/').map(|(cluster, _)| cluster.to_owned()));
         let seen = self.connections.entry(key).or_default();
@@ -57,6 +66,33 @@ impl Recording {
             ));
         }
         Ok(())
+    }
+
+    /// What a judgement by these flows may get wrong.
+    pub fn limits(&self) -> Vec<String> {
+        let mut limits = Vec::new();
+        if let Some((node, span)) = self.spans.iter().max_by_key(|(_, span)| *span.start()) {
+            let last = self.spans.values().map(|span| *span.end()).max().unwrap_or(*span.end());
+            let seconds = last.saturating_sub(*span.start()) / 1_000_000_000;
+            limits.push(format!(
+                "the flows that passed node {node} cover only the last {seconds} s, whatever --since has asked for: rarer \
+                 connections are missing"
+            ));
+        }
+        if self.requests > 0 {
+            limits.push(format!(
+                "{} HTTP requests are NOT judged, only their connections: rules for HTTP are neither suggested nor simulated",
+                self.requests
+            ));
+        }
+        if self.connections.keys().any(|key| matches!(key.from, End::Address(_))) {
+            limits.push(
+                "clients outside are judged by the address that each node saw. For one that came through a node port of another \
+                 node that is WRONG: policy sees only the entity world there, and a denied client can seem allowed"
+                    .to_owned(),
+            );
+        }
+        limits
     }
 
     /// The cluster that is meant: the given one, or the only one.

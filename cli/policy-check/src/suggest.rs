@@ -37,6 +37,8 @@ pub struct Suggestion {
     pub test: Vec<Value>,
     /// Connections that no rule can name.
     pub left_out: Vec<String>,
+    /// What the policies may get wrong.
+    pub limits: Vec<String>,
 }
 
 pub fn suggest(recording: &Recording, scope: &Scope) -> Suggestion {
@@ -86,7 +88,24 @@ pub fn suggest(recording: &Recording, scope: &Scope) -> Suggestion {
     let mut names = BTreeSet::new();
     let policies = applications.into_iter().map(|(subject, sides)| policy(subject, sides, &mut names)).collect();
     let cases: BTreeSet<Key> = cases.into_iter().collect();
-    Suggestion { policies, test: test_documents::of(&cases, &labels, &scope.cluster), left_out }
+    let limits = recording.limits().into_iter().chain(doubtful_selectors(recording)).collect();
+    Suggestion { policies, test: test_documents::of(&cases, &labels, &scope.cluster), left_out, limits }
+}
+
+/// Names the selectors that cover pods with different labels, or that will miss the next pod of a Job.
+fn doubtful_selectors(recording: &Recording) -> Vec<String> {
+    let mut counts: BTreeMap<_, usize> = BTreeMap::new();
+    for labels in recording.pods.keys() {
+        *counts.entry((labels.cluster(), labels.namespace().unwrap_or_default(), selector(labels))).or_default() += 1;
+    }
+    let doubt = |((_, namespace, selector), count): ((_, &str, Selector), usize)| {
+        let text = selector.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",");
+        if selector.keys().any(|key| key.ends_with("job-name")) {
+            return Some(format!("{text} in {namespace} selects one run of a Job, and not the next: give its pods a label app"));
+        }
+        (count > 1).then(|| format!("{text} in {namespace} selects {count} kinds of pods, and gives each the rights of all"))
+    };
+    counts.into_iter().filter_map(doubt).collect()
 }
 
 fn policy(

@@ -110,3 +110,28 @@ proptest! {
         prop_assert_eq!(changes(&policies, &recording(&others)).len(), others.len());
     }
 }
+
+/// Regression: each of these made a suggestion or a simulation wrong, without a word.
+#[test]
+fn what_cannot_be_judged_is_named() {
+    let labelled = |labels: &[&str]| {
+        let place = [format!("k8s:{}=shop", keys::POD_NAMESPACE), format!("k8s:{}=east", keys::POLICY_CLUSTER)];
+        let labels: Vec<String> = labels.iter().map(|label| format!("k8s:{label}")).chain(place).collect();
+        json!({"source": {"namespace": "shop", "labels": labels}})
+    };
+    let limits = |from: &str, more: &[Value]| {
+        let flows: Vec<Flow> = more.iter().map(|more| flow(from, "east/shop/db", 53, more)).collect();
+        suggestion(&recording(&flows)).limits.join("\n")
+    };
+    assert_eq!(limits("east/shop/web", &[json!({})]), "");
+    let at = |time: &str| json!({"time": format!("2027-01-01T12:00:{time}Z")});
+    for (from, flows, part) in [
+        ("east/shop/web", vec![at("00"), at("16")], "east/one cover only the last 16 s"),
+        ("east/shop/web", vec![json!({}), json!({"l7": {"http": {"method": "GET"}}})], "1 HTTP requests are NOT judged"),
+        ("203.0.113.9", vec![json!({})], "a node port of another node"),
+        ("east/shop/web", vec![labelled(&["app=a", "tier=front"]), labelled(&["app=a", "tier=api"])], "selects 2 kinds"),
+        ("east/shop/web", vec![labelled(&["job-name=backup-29000001"])], "one run of a Job"),
+    ] {
+        assert!(limits(from, &flows).contains(part), "{part}: {}", limits(from, &flows));
+    }
+}

@@ -64,11 +64,12 @@ impl Flows {
 impl Simulate {
     pub(super) fn run(&self, output: Output) -> Result<ExitCode> {
         let (recording, cluster) = self.flows.read()?;
-        let simulation = policy_check::simulate(
+        let mut simulation = policy_check::simulate(
             &super::check::read(&self.paths),
             &recording,
             Settings { cluster, ..Settings::default() },
         );
+        simulation.notes.extend(recording.limits());
         match output.output {
             Form::Table => print(&text(&simulation))?,
             _ => output.value(&simulation)?,
@@ -108,12 +109,14 @@ impl Suggest {
             .left_out
             .iter()
             .for_each(|flow| eprintln!("warning: no rule can name the query of {}", visible(flow)));
+        suggestion.limits.iter().for_each(|limit| eprintln!("warning: {}", visible(limit)));
         if self.with_test {
             suggestion.policies.append(&mut suggestion.test);
         }
         if let Form::Table = output.output {
             let documents = suggestion.policies.iter().map(serde_saphyr::to_string).collect::<Result<Vec<_>, _>>()?;
-            print(&format!("{HEADING}{}", documents.join("---\n")))?;
+            let limits: String = suggestion.limits.iter().map(|limit| format!("# Note: {}\n", runtime::printable(limit))).collect();
+            print(&format!("{HEADING}{limits}{}", documents.join("---\n")))?;
         } else {
             output.value(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": suggestion.policies}))?;
         }
