@@ -3,9 +3,9 @@
 //! Cilium's side is `target/peers/interop-cilium` (`tests/interop/cilium-kvstore`). Each check prints how many objects
 //! of each kind it compared. It also has a counter-check: one modified value, which must make it fail.
 
-mod annotations;
 mod exported;
 mod history;
+mod keys;
 mod migration;
 mod mirror;
 pub(crate) mod peer;

@@ -17,7 +17,7 @@ mod announcement_policy;
 mod balancer_pool;
 mod bgp;
 mod cidr_group;
-mod cilium_annotations;
+mod cilium_keys;
 mod egress_policy;
 mod endpoint_slice;
 mod envoy_config;
@@ -179,7 +179,7 @@ pub fn parse(document: &Document, options: &ParseOptions) -> (Option<ObjectKey>,
         None => object(&key, document, options).unwrap_or_else(Verdict::Refused),
     };
     if let Verdict::Taken(_, remarks) = &mut verdict {
-        remarks.extend(cilium_annotations::missing(&document.value));
+        remarks.extend(cilium_keys::missing(&document.value));
     }
     // An API server has checked the spelling. A field that we do not know is one of a newer Kubernetes.
     if let (Verdict::Taken(_, remarks), None) = (&mut verdict, document.place()) {

@@ -1,4 +1,4 @@
-//! Names the annotations of Cilium that an object has, and that have no effect here.
+//! Names the annotations and fields of Cilium that an object has, and that have no effect here.
 
 use std::sync::LazyLock;
 
@@ -8,17 +8,22 @@ use crate::Remark;
 
 /// Each key, with what happens instead.
 static MISSING: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
-    let rows = include_str!("cilium_annotations.txt").lines().filter(|line| !line.starts_with('#'));
+    let rows = include_str!("cilium_keys.txt").lines().filter(|line| !line.starts_with('#'));
     rows.filter_map(|row| row.split_once(" missing ")).collect()
 });
 
 pub(super) fn missing(object: &Value) -> impl Iterator<Item = Remark> {
-    let annotations = &object["metadata"]["annotations"];
-    MISSING.iter().filter(|(key, _)| annotations.get(key).is_some()).map(|(key, instead)| Remark {
-        path: format!("metadata.annotations[{key:?}]"),
-        rule: format!("Causeway lacks this, so {instead}"),
-        degrades: false,
+    let path_of = |key: &str| match key.strip_prefix("field:spec.") {
+        Some(field) => object["spec"].get(field).filter(|_| is_of_cilium(object)).map(|_| format!("spec.{field}")),
+        None => object["metadata"]["annotations"].get(key).map(|_| format!("metadata.annotations[{key:?}]")),
+    };
+    MISSING.iter().filter_map(move |(key, instead)| {
+        Some(Remark { path: path_of(key)?, rule: format!("Causeway lacks this, so {instead}"), degrades: false })
     })
+}
+
+fn is_of_cilium(object: &Value) -> bool {
+    object["apiVersion"] == "cilium.io/v2"
 }
 
 #[cfg(test)]
