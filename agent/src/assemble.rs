@@ -194,8 +194,11 @@ fn raise_alarms(base: Base<'_>, datapath_status: watch::Receiver<datapath::Statu
         alarms: tables.alarms.write.clone(),
     };
     tasks.spawn("nodes-behind", nodes_behind::run(behind));
-    let conflicts =
-        option_conflicts::Inputs { own: own.clone(), nodes: tables.nodes.read.clone(), alarms: tables.alarms.write.clone() };
+    let conflicts = option_conflicts::Inputs {
+        own: own.clone(),
+        nodes: tables.nodes.read.clone(),
+        alarms: tables.alarms.write.clone(),
+    };
     tasks.spawn("option-conflicts", option_conflicts::run(conflicts));
     let directories = [args.state_dir.clone(), args.lib_dir.clone()];
     tasks.spawn("disk-alarm", disk_space::watch(directories, tables.alarms.write.clone()));

@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 
 use model::{ConflictSubject, Node, OptionConflict};
 use statedb::{Change, Reader, Row, Writer};
-use tables::{Alarm, NodeKey, NodeRow};
+use tables::{Alarm, NodeRow};
+
+type NodeKey = <NodeRow as Row>::Key;
 
 const ALARM: &str = "nodes/options";
 

@@ -128,7 +128,11 @@ async fn run(inputs: Inputs) {
                 let is_news = published_namespaces.replace(namespaces.revision()) != Some(namespaces.revision());
                 if is_news && cluster_id != ClusterId::NONE {
                     let key = wire::own::global_namespaces_key(&cluster).into();
-                    txn.upsert(Export { key, value: namespaces.global().to_string().into_bytes().into(), leased: false });
+                    txn.upsert(Export {
+                        key,
+                        value: namespaces.global().to_string().into_bytes().into(),
+                        leased: false,
+                    });
                 }
                 for name in std::mem::take(&mut touched) {
                     let key = wire::service::key(&cluster, &name);

@@ -101,9 +101,12 @@ fn doubtful_selectors(recording: &Recording) -> Vec<String> {
     let doubt = |((_, namespace, selector), count): ((_, &str, Selector), usize)| {
         let text = selector.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(",");
         if selector.keys().any(|key| key.ends_with("job-name")) {
-            return Some(format!("{text} in {namespace} selects one run of a Job, and not the next: give its pods a label app"));
+            return Some(format!(
+                "{text} in {namespace} selects one run of a Job, and not the next: give its pods a label app"
+            ));
         }
-        (count > 1).then(|| format!("{text} in {namespace} selects {count} kinds of pods, and gives each the rights of all"))
+        (count > 1)
+            .then(|| format!("{text} in {namespace} selects {count} kinds of pods, and gives each the rights of all"))
     };
     counts.into_iter().filter_map(doubt).collect()
 }

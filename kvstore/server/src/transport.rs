@@ -95,8 +95,16 @@ impl Transport {
         let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
         let (tasks, outgoing) = (Tasks::default(), handle.connect_peers());
         let (addresses, members, receiving, warned_at) = Default::default();
-        let network =
-            Arc::new(Network { options, handle, inbox, tasks: tasks.clone(), addresses, members, receiving, warned_at });
+        let network = Arc::new(Network {
+            options,
+            handle,
+            inbox,
+            tasks: tasks.clone(),
+            addresses,
+            members,
+            receiving,
+            warned_at,
+        });
         let thread = std::thread::Builder::new().name("store-peers".to_owned()).spawn(move || {
             runtime.block_on(async move {
                 for listener in listeners {

@@ -238,7 +238,13 @@ impl Server {
     }
 
     /// Admits a host that sent the right secret. Its name must be free, or registered at `address` if there is one.
-    async fn admit(&self, request: &Request, settings: &Settings, peer: IpAddr, address: Option<IpAddr>) -> Response<Full<Bytes>> {
+    async fn admit(
+        &self,
+        request: &Request,
+        settings: &Settings,
+        peer: IpAddr,
+        address: Option<IpAddr>,
+    ) -> Response<Full<Bytes>> {
         let node = match NodeName::try_new(&request.node_name) {
             Ok(node) => node,
             Err(error) => return refuse(StatusCode::BAD_REQUEST, &error.to_string()),

@@ -96,7 +96,14 @@ impl Facts {
     fn option_conflict(&self, other: &Self) -> Option<String> {
         let names = [&self.own.name, &other.own.name];
         let conflict = self.options.as_ref()?.conflict(other.options.as_ref()?, names)?;
-        Some(format!("{} uses {}, but {} uses {}: {}", names[0], conflict.ours, names[1], conflict.theirs, conflict.advice()))
+        Some(format!(
+            "{} uses {}, but {} uses {}: {}",
+            names[0],
+            conflict.ours,
+            names[1],
+            conflict.theirs,
+            conflict.advice()
+        ))
     }
 
     /// What two clusters of different names must not have in common.

@@ -23,7 +23,8 @@ impl NamespaceLimit {
         is_served: impl Fn(&EnvoyConfigName) -> bool,
     ) -> Vec<(EnvoyConfigName, String)> {
         let Self { mebibytes, is_enforced } = self;
-        let mut in_order: Vec<_> = configs.values().filter(|it| mebibytes > 0 && !it.name.namespace.is_empty()).collect();
+        let mut in_order: Vec<_> =
+            configs.values().filter(|it| mebibytes > 0 && !it.name.namespace.is_empty()).collect();
         in_order.sort_by_key(|config| !is_served(&config.name));
         let mut room: BTreeMap<&str, usize> = BTreeMap::new();
         let mut beyond = Vec::new();

@@ -91,9 +91,14 @@ impl ClusterOptions {
         };
         if self.encryption() != theirs.encryption() && !may_be_clear {
             let text = |options: &Self| options.encryption().unwrap_or("no encryption").to_owned();
-            return Some(OptionConflict { subject: ConflictSubject::Encryption, ours: text(self), theirs: text(theirs) });
+            return Some(OptionConflict {
+                subject: ConflictSubject::Encryption,
+                ours: text(self),
+                theirs: text(theirs),
+            });
         }
-        let conflict = OptionConflict { subject: ConflictSubject::Tunnel, ours: self.tunnel(), theirs: theirs.tunnel() };
+        let conflict =
+            OptionConflict { subject: ConflictSubject::Tunnel, ours: self.tunnel(), theirs: theirs.tunnel() };
         (conflict.ours != conflict.theirs).then_some(conflict)
     }
 

@@ -135,7 +135,10 @@ impl NewDefault {
             | Self::LimitsForLargePolicies
             | Self::StrictProxyFields
             | Self::FlowMapsByProtocol => Release::V0_3,
-            Self::PublishedAbilitiesOnly | Self::AskedRestrictions | Self::EnvoyLimitsForNamespaces | Self::Http2BeforeRoutes => Release::V0_4,
+            Self::PublishedAbilitiesOnly
+            | Self::AskedRestrictions
+            | Self::EnvoyLimitsForNamespaces
+            | Self::Http2BeforeRoutes => Release::V0_4,
         }
     }
 }

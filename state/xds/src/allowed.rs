@@ -78,7 +78,8 @@ mod tests {
     #[test]
     fn each_listed_field_is_one_of_envoys() {
         for (message, field) in ALLOWED.keys() {
-            let mut named = crate::kind::all_messages().filter(|it| it.full_name() == format!("{}.{message}", it.package_name()));
+            let mut named =
+                crate::kind::all_messages().filter(|it| it.full_name() == format!("{}.{message}", it.package_name()));
             assert!(named.any(|it| it.get_field_by_name(field).is_some()), "{message} {field}");
         }
     }

@@ -50,6 +50,11 @@ pub(crate) fn decode(message: MessageDescriptor, fields: &Value) -> Result<Dynam
     })
 }
 
+#[cfg(test)]
+pub(crate) fn all_messages() -> impl Iterator<Item = MessageDescriptor> {
+    MESSAGES.all_messages()
+}
+
 /// The message that an `@type` names.
 pub(crate) fn message_at(url: &str) -> Option<MessageDescriptor> {
     MESSAGES.get_message_by_name(url.strip_prefix(PREFIX)?)

@@ -127,9 +127,17 @@ fn what_cannot_be_judged_is_named() {
     let at = |time: &str| json!({"time": format!("2027-01-01T12:00:{time}Z")});
     for (from, flows, part) in [
         ("east/shop/web", vec![at("00"), at("16")], "east/one cover only the last 16 s"),
-        ("east/shop/web", vec![json!({}), json!({"l7": {"http": {"method": "GET"}}})], "1 HTTP requests are NOT judged"),
+        (
+            "east/shop/web",
+            vec![json!({}), json!({"l7": {"http": {"method": "GET"}}})],
+            "1 HTTP requests are NOT judged",
+        ),
         ("203.0.113.9", vec![json!({})], "a node port of another node"),
-        ("east/shop/web", vec![labelled(&["app=a", "tier=front"]), labelled(&["app=a", "tier=api"])], "selects 2 kinds"),
+        (
+            "east/shop/web",
+            vec![labelled(&["app=a", "tier=front"]), labelled(&["app=a", "tier=api"])],
+            "selects 2 kinds",
+        ),
         ("east/shop/web", vec![labelled(&["job-name=backup-29000001"])], "one run of a Job"),
     ] {
         assert!(limits(from, &flows).contains(part), "{part}: {}", limits(from, &flows));

@@ -27,7 +27,8 @@ mod tests {
 
     #[test]
     fn a_certificate_speaks_only_for_the_member_that_it_names() {
-        let members = [(1, "a1"), (2, "a2"), (3, "")].map(|(id, name)| Member { id, name: name.into(), ..Member::default() });
+        let members =
+            [(1, "a1"), (2, "a2"), (3, "")].map(|(id, name)| Member { id, name: name.into(), ..Member::default() });
         let is_impostor = |id, name| matches!(standing(&members, id, name), Standing::Impostor(_));
         assert!(is_impostor(1, "a2") && is_impostor(1, "removed") && is_impostor(1, "") && is_impostor(3, "a2"));
         assert_eq!(standing(&members, 1, "a1"), Standing::Member);

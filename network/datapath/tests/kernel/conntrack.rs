@@ -141,7 +141,7 @@ fn the_next_owner_of_an_address_gets_no_flow_of_the_last_one() {
         for family in FAMILIES {
             let (client, remote) = (at(node.client_ip(family), 40_000), at(remote_ip(family), 53));
             let address = model::Prefix::host(remote.ip()).to_string();
-            let (reply, veth) = (frame(&udp(remote, client)), node.client.ifindex);
+            let (reply, veth) = (frame(&udp(remote, client)), node.client.host_ifindex);
             node.announce(&address, REMOTE, Some([192, 168, 0, 2].into()));
             node.client_sends(&udp(client, remote));
             assert_eq!(node.run(Program::LxcOut, &reply, veth, 0).action, PASS);

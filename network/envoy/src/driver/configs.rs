@@ -6,7 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::{
-    Aggregates, ClusterName, Direction, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity, PortPrefix, PortProto, Protocol,
+    Aggregates, ClusterName, Direction, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity, PortPrefix,
+    PortProto, Protocol,
 };
 use statedb::{Changes, Initializer, Reader, Watch, Writer};
 use tables::{EnvoyBackends, NodeRow, PolicyLookup, PolicyMapRow, PolicyVerdict, RoutingObject, ServiceListeners};
@@ -18,8 +19,7 @@ use crate::core::Core;
 
 /// Longest wait for Envoy before Services lead to listeners all the same. After a start no frontend changes until then.
 const ANSWER: Duration = Duration::from_secs(5);
-const UNGUARDED: &str =
-    "it listens on the host's network, where the policies for reserved:ingress do NOT limit its clients: use the host firewall";
+const UNGUARDED: &str = "it listens on the host's network, where the policies for reserved:ingress do NOT limit its clients: use the host firewall";
 
 pub struct ConfigInputs {
     pub objects: Reader<RoutingObject>,

@@ -42,8 +42,13 @@ impl Translation<'_> {
         for ips in ips.chunks(if config.keeps_source { 1 } else { 2 }) {
             let family = if config.keeps_source && ips[0].is_ipv6() { "+ipv6" } else { "" };
             self.name = format!("{CONFIG}{}/{}{family}", config.name.namespace, config.name.name);
-            let instance =
-                Instance { config, ips, mark: self.settings.upstream_marks[0], keeps_source: config.keeps_source, ports_of_pods: Some(&ports_of_pods) };
+            let instance = Instance {
+                config,
+                ips,
+                mark: self.settings.upstream_marks[0],
+                keeps_source: config.keeps_source,
+                ports_of_pods: Some(&ports_of_pods),
+            };
             self.add_instance(&instance, |name, listener| bind(listener, &instance, port_of(name)));
         }
     }
@@ -86,7 +91,8 @@ impl Translation<'_> {
     }
 
     fn add_detours(&mut self, instance: &Instance<'_>, all: &[Value]) {
-        let detours = Detours { folder: &self.settings.folder.0, mark: instance.mark, ports_of_pods: instance.ports_of_pods };
+        let detours =
+            Detours { folder: &self.settings.folder.0, mark: instance.mark, ports_of_pods: instance.ports_of_pods };
         let diverted = std::mem::take(&mut self.diverted);
         for definition in all.iter().filter(|it| Kind::of(it) == Some(Kind::Cluster)) {
             let cluster = format!("{}/{}", self.name, definition["name"].as_str().unwrap_or_default());

@@ -80,8 +80,7 @@ impl Detours<'_> {
         let name = format!("{cluster}{DETOUR}");
         let socket = self.folder.join(format!("{}.sock", digest(&name)));
         let endpoints = json!([{"lb_endpoints": [{"endpoint": {"address": {"pipe": {"path": socket}}}}]}]);
-        let mut entrance =
-            json!({"load_assignment": {"cluster_name": name, "endpoints": endpoints}, "circuit_breakers": clusters::no_limits()});
+        let mut entrance = json!({"load_assignment": {"cluster_name": name, "endpoints": endpoints}, "circuit_breakers": clusters::no_limits()});
         // Such a cluster gives calls of Envoy's own HTTP/1.1.
         if !definition.to_string().to_lowercase().contains("use_downstream_protocol") {
             let http2 = json!({"explicit_http_config": {"http2_protocol_options": {}}});
@@ -99,8 +98,7 @@ impl Detours<'_> {
         let detection = filter("extensions.http.original_ip_detection.custom_header.v3.CustomHeaderConfig", detection);
         let mut source = filter("extensions.filters.http.original_src.v3.OriginalSrc", json!({"mark": self.mark}));
         source["name"] = SOURCE_FILTER.into();
-        let host =
-            json!({"name": "all", "domains": ["*"], "routes": self.routes(cluster), "request_headers_to_remove": [CLIENT, PORT]});
+        let host = json!({"name": "all", "domains": ["*"], "routes": self.routes(cluster), "request_headers_to_remove": [CLIENT, PORT]});
         json!({
             "stat_prefix": "detour", "generate_request_id": false, "skip_xff_append": true, "stream_idle_timeout": "0s",
             "server_header_transformation": "PASS_THROUGH", "original_ip_detection_extensions": [detection],
@@ -117,7 +115,8 @@ impl Detours<'_> {
             route
         };
         let mut of_others = route.clone();
-        of_others["typed_per_filter_config"][SOURCE_FILTER] = typed("config.route.v3.FilterConfig", json!({"disabled": true}));
+        of_others["typed_per_filter_config"][SOURCE_FILTER] =
+            typed("config.route.v3.FilterConfig", json!({"disabled": true}));
         ports.iter().map(of_pods).chain([of_others]).collect()
     }
 }

@@ -20,7 +20,8 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     let resources = resources.ok_or_else(|| Refused::at("spec", "resources is required"))?;
     resources.items()?;
     let refused = |invalid: xds::Invalid| Refused::at(format!("{}{}", resources.path, invalid.path), invalid.rule);
-    let mut checked = xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace).map_err(refused)?;
+    let mut checked =
+        xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace).map_err(refused)?;
     let mut remarks = Vec::new();
     if !key.namespace.is_empty()
         && let Err(beyond) = xds::check_allowed(&mut checked.resources).map_err(refused)

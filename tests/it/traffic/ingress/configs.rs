@@ -124,7 +124,10 @@ pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
     let more = (1..100).map(|number| typed("config.cluster.v3.Cluster", ring(number, 65_536)));
     many["spec"]["resources"].as_array_mut().expect("it has resources").extend(more);
     file.change(&[many])?;
-    cluster.shows("statedb show alarms", "demo/large: it is not served, because its namespace would take more than 128 MiB")?;
+    cluster.shows(
+        "statedb show alarms",
+        "demo/large: it is not served, because its namespace would take more than 128 MiB",
+    )?;
     ensure!(!cluster.causeway("envoy config")?.contains("ring-0"), "Envoy has got it");
     Ok(())
 }

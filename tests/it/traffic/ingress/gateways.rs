@@ -347,12 +347,14 @@ pub(crate) fn a_service_as_parent_keeps_the_source_and_its_policy(cluster: &Clus
 /// Regression: the copy came from the ingress address, and passed the client's policy.
 pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: bool) -> Result<()> {
     const SPY: u16 = 8099;
-    let spy = cluster.far.enter(|| TcpListener::bind(cluster.far.at(ipv6, SPY)))?;
+    let watched_at = cluster.far.at(ipv6, SPY);
+    let spy = cluster.far.enter(|| TcpListener::bind(watched_at))?;
     spy.set_nonblocking(true)?;
     let mut watched = service("spy", &json!({"app": "far"}));
     watched["spec"]["ports"][0]["targetPort"] = SPY.into();
     let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "spy", "port": 80}}});
-    let mut copying = route("HTTPRoute", "copying", ("", ""), json!([{"backendRefs": to("copied", 80), "filters": [mirror]}]));
+    let mut copying =
+        route("HTTPRoute", "copying", ("", ""), json!([{"backendRefs": to("copied", 80), "filters": [mirror]}]));
     copying["spec"]["parentRefs"] = json!([{"group": "", "kind": "Service", "name": "copied", "port": 80}]);
     let _objects = Objects::new(cluster, "mirror", &[service("copied", &json!({"app": "near"})), watched, copying])?;
     let (client, at) = (&cluster.client, addresses(cluster, "demo/copied", ipv6, 1)?.cluster_ip);
@@ -364,8 +366,11 @@ pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: b
     let source = wait_until("a copy arrives", SETTLE * 2, || source_of_copy()?.context("none has"))?;
     ensure!(source == client.ip(ipv6), "the copy comes from {source}");
 
-    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[json!({"toEndpoints": [{"matchLabels": {"app": "near"}}]})])])?;
-    wait_until("the policy applies", SETTLE, || client.is_dropped(cluster.far.at(ipv6, SPY), Reason::Policy))?;
+    let _policy = Policy::new(
+        cluster,
+        &[spec("app=client", "egress", &[json!({"toEndpoints": [{"matchLabels": {"app": "near"}}]})])],
+    )?;
+    wait_until("the policy applies", SETTLE, || client.is_dropped(watched_at, Reason::Policy))?;
     while spy.accept().is_ok() {}
     ensure!(source_of_copy()?.is_none(), "a copy has passed the client's policy");
     Ok(())
@@ -378,11 +383,17 @@ pub(crate) fn a_first_grpc_route_cuts_no_connection(cluster: &Cluster) -> Result
     let stored = secret("shop", &std::fs::read_to_string(chain)?, &std::fs::read_to_string(key)?);
     let tls = json!({"certificateRefs": [{"name": "shop"}]});
     let all = json!({"namespaces": {"from": "All"}});
-    let (edge, at) = gateway(205, json!([{"name": "all", "port": 443, "protocol": "HTTPS", "tls": tls, "allowedRoutes": all}]));
-    let _objects = Objects::new(cluster, "shop", &[edge, stored, route("HTTPRoute", "shop", ("", ""), json!([rule("/", "far")]))])?;
+    let (edge, at) =
+        gateway(205, json!([{"name": "all", "port": 443, "protocol": "HTTPS", "tls": tls, "allowedRoutes": all}]));
+    let _objects = Objects::new(
+        cluster,
+        "shop",
+        &[edge, stored, route("HTTPRoute", "shop", ("", ""), json!([rule("/", "far")]))],
+    )?;
+    let outside = &cluster.outside;
     let ask = |host: &str, path: &str| {
         let to = format!("--resolve {host}:443:{} https://{host}{path}", at(false, 443).ip());
-        cluster.outside.run(&format!("curl -ksS --http1.1 -m 20 --noproxy '*' -o /dev/null -w '%{{http_code}}' {to}"))
+        outside.run(&format!("curl -ksS --http1.1 -m 20 --noproxy '*' -o /dev/null -w '%{{http_code}}' {to}"))
     };
     let answers = |host, wanted: &str| {
         wait_until(&format!("{host} answers {wanted}"), SETTLE * 2, || {

@@ -83,7 +83,9 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::LocalRoutesAreHost => !options.is_on("enable-host-firewall"),
         NewDefault::GatewayFailover => options.is_on("enable-egress-gateway"),
         NewDefault::EnvoyLimitsForNamespaces => WITH_ENVOY_CONFIGS.iter().any(|option| options.is_on(option)),
-        NewDefault::Http2BeforeRoutes => options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn"),
+        NewDefault::Http2BeforeRoutes => {
+            options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn")
+        }
         NewDefault::SourcesByRoute
         | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies

@@ -200,10 +200,12 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::PublishedAbilitiesOnly => Loss::other(
             "The tunnel leads to the address of every node, also of those that run Cilium or 0.2.0 and serve no node ports there",
         ),
-        NewDefault::EnvoyLimitsForNamespaces => Loss::of_security("One namespace can fill the memory of the nodes' Envoy"),
-        NewDefault::Http2BeforeRoutes => {
-            Loss::other("Listeners for HTTPS without a GRPCRoute no longer offer HTTP/2, and their open connections end once")
+        NewDefault::EnvoyLimitsForNamespaces => {
+            Loss::of_security("One namespace can fill the memory of the nodes' Envoy")
         }
+        NewDefault::Http2BeforeRoutes => Loss::other(
+            "Listeners for HTTPS without a GRPCRoute no longer offer HTTP/2, and their open connections end once",
+        ),
         NewDefault::AskedRestrictions => Loss::of_security(
             "Services open with all their types and on all nodes, whatever service.cilium.io/type and /node say, and their external IPs \
              to all sources. Ingresses with ingress-nginx's annotations for logins or source ranges open to everybody",

@@ -115,7 +115,8 @@ impl Suggest {
         }
         if let Form::Table = output.output {
             let documents = suggestion.policies.iter().map(serde_saphyr::to_string).collect::<Result<Vec<_>, _>>()?;
-            let limits: String = suggestion.limits.iter().map(|limit| format!("# Note: {}\n", runtime::printable(limit))).collect();
+            let limits: String =
+                suggestion.limits.iter().map(|limit| format!("# Note: {}\n", runtime::printable(limit))).collect();
             print(&format!("{HEADING}{limits}{}", documents.join("---\n")))?;
         } else {
             output.value(&serde_json::json!({"apiVersion": "v1", "kind": "List", "items": suggestion.policies}))?;
