@@ -83,6 +83,9 @@ identityAllocationMode: kvstore
 disableEndpointCRD: false
 annotateK8sNode: false
 agentNotReadyTaintKey: node.cilium.io/agent-not-ready
+admissionPolicies:
+  # ValidatingAdmissionPolicies narrow what Causeway's pods may do to Nodes, CiliumNodes and other pods. On with the defaults of 0.4.0.
+  enabled: ~
 
 ipv4:
   enabled: true

@@ -1,6 +1,7 @@
 //! The chart and the commands of its containers with a real API server. There is no kubelet, so the test runs the commands,
 //! with the rights that the chart gives them.
 
+mod admission;
 mod agents;
 mod certificates;
 mod definitions;
@@ -60,6 +61,7 @@ fn a_release_goes_through_its_life() {
         .stage("failed upgrades", in_cluster(certificates::no_way_out_of_a_failed_move_loses_one))
         .stage("rollback", in_cluster(released::the_store_can_start_after_a_rollback))
         .stage("defaults", in_cluster(released::defaults_stay_until_they_are_moved))
+        .stage("admission", in_cluster(admission::no_pod_does_more_than_its_job))
         .stage_mut("traces", |mesh| {
             // It would write its Lease again.
             mesh.operators.get_mut("east").context("no operator")?.stop()?;

@@ -4,6 +4,12 @@
 #   change   what `default` does, for who moves on
 #   undone   what `before` does, for who goes back; none if `causeway prepare-downgrade` tells it by the options of agents
 
+admissionPolicies.enabled:
+  since: 0.4.0
+  before: false
+  default: true
+  change: admission policies keep Causeway's pods from changing Nodes and evicting pods beyond their jobs
+  undone: the operator and the placer may change any field of any Node, and the placer may evict any pod of its namespace
 clustermesh.apiserver.tls.auto.method:
   since: 0.4.0
   before: helm

@@ -91,7 +91,13 @@ spec:
       labels: {k8s-app: causeway-store-placer, app.kubernetes.io/part-of: causeway}
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}
     spec:
-      {{- include "causeway.scheduling" (list . (omit .Values.operator "affinity") "system-cluster-critical") | nindent 6 }}
+      {{- /* It has the key of the store's root, which belongs on the nodes of members. But it must run before there are any. */}}
+      {{- $preferred := list }}
+      {{- range $label, $weight := dict "causeway/store" 100 "node-role.kubernetes.io/control-plane" 50 }}
+        {{- $preferred = append $preferred (dict "weight" $weight "preference" (dict "matchExpressions" (list (dict "key" $label "operator" "Exists")))) }}
+      {{- end }}
+      {{- $affinity := dict "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $preferred) }}
+      {{- include "causeway.scheduling" (list . (set (omit .Values.operator "affinity") "affinity" $affinity) "system-cluster-critical") | nindent 6 }}
       {{- include "causeway.nonRoot" . | nindent 6 }}
       serviceAccountName: causeway-store-placer
       containers:
