@@ -128,7 +128,7 @@ impl Config {
                 .map(|directory| directory.join("operator-snapshots").join(args.own.name.as_str())),
             policy: args.policy,
             defaults: args.defaults_of.unwrap_or(model::Defaults::NEWEST),
-            gateway: args.gateway.clone(),
+            gateway: args.gateway.with_defaults(args.defaults_of.unwrap_or_default()),
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
             identity: format!("{}-{}", host.trim(), std::process::id()),
         })

@@ -78,6 +78,14 @@ pub struct Options {
 }
 
 impl Options {
+    /// The same options, in an installation with these defaults.
+    #[must_use]
+    pub fn with_defaults(&self, defaults: model::Defaults) -> Self {
+        let mut options = self.clone();
+        options.api.defaults = defaults;
+        options
+    }
+
     /// Whether agents give CiliumEnvoyConfigs to Envoy.
     pub fn uses_configs(&self) -> bool {
         self.enable_envoy_config

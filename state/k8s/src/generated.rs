@@ -50,8 +50,8 @@ impl Generated {
         options: &ParseOptions,
         table: &Writer<Alarm>,
     ) -> Vec<(ObjectKey, Option<Arc<Object>>)> {
-        let Some(mut gateway) = options.gateway.clone() else { return Vec::new() };
-        gateway.api.defaults = options.defaults;
+        let Some(gateway) = &options.gateway else { return Vec::new() };
+        let gateway = gateway.with_defaults(options.defaults);
         self.plan = plan(std::mem::take(&mut self.plan), given, derived, &gateway);
         let plan = &self.plan;
         let mut alarms: Vec<Alarm> = plan.alarms();

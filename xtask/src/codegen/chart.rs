@@ -46,7 +46,15 @@ fn schema(path: &str, value: &Value) -> Value {
         (".cluster.id", _) => json!({"type": "integer", "minimum": 0, "maximum": 511}),
         (".defaultsOf", _) => json!({"enum": ["", "0.2.0", "0.3.0", "0.4.0"]}),
         // These have no default of their own: files/defaults-of.yaml gives it.
-        (".admissionPolicies.enabled" | ".cni.exclusive" | ".cni.uninstall" | ".hostPort.enabled" | ".hubble.enabled" | ".l7Proxy", _) => {
+        (
+            ".admissionPolicies.enabled"
+            | ".cni.exclusive"
+            | ".cni.uninstall"
+            | ".hostPort.enabled"
+            | ".hubble.enabled"
+            | ".l7Proxy",
+            _,
+        ) => {
             json!({"type": ["boolean", "null"]})
         }
         (".underlayProtocol", _) => json!({"type": ["string", "null"]}),

@@ -16,7 +16,9 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
     cluster.install("defaultsOf=0.4.0,annotateK8sNode=true")?;
     let taints = json!([{"key": TAINT, "effect": "NoSchedule"}, {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]);
     let metadata = json!({"name": "other", "labels": {"zone": "a"}});
-    cluster.api.apply(NODES, &json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"taints": taints}}))?;
+    cluster
+        .api
+        .apply(NODES, &json!({"apiVersion": "v1", "kind": "Node", "metadata": metadata, "spec": {"taints": taints}}))?;
     let node = json!({"apiVersion": "cilium.io/v2", "kind": "CiliumNode", "metadata": {"name": "other"}, "spec": {}});
     cluster.api.apply("/apis/cilium.io/v2/ciliumnodes", &node)?;
 
@@ -32,7 +34,10 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
     let annotation = json!({"metadata": {"annotations": {"a": "b"}}});
     let evict = |pod: &str| {
         let file = cluster.api.home.join(pod);
-        std::fs::write(&file, json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}).to_string())?;
+        std::fs::write(
+            &file,
+            json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}).to_string(),
+        )?;
         anyhow::Ok(format!("create --raw {CORE}/pods/{pod}/eviction -f {}", file.display()))
     };
     for (account, node, command, is_allowed) in [

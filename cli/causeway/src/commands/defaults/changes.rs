@@ -198,7 +198,10 @@ mod tests {
 
         let given = json!({"store": {"tls": {"method": "helm"}}});
         let listed = of_chart(Defaults::V0_3, Defaults::NEWEST, &given).unwrap();
-        assert_eq!(beginnings(&listed), ["clustermesh.apiserver.tls.auto.method"]);
+        assert_eq!(
+            beginnings(&listed),
+            ["admissionPolicies.enabled", "clustermesh.apiserver.tls.auto.method", "values"]
+        );
         assert!(beginnings(&of_chart(Defaults::V0_2, Defaults::V0_3, &given).unwrap()).contains(&"store.members"));
     }
 }
