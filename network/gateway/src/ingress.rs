@@ -1,14 +1,16 @@
 //! Puts Ingresses into listeners: one for each dedicated Ingress, and one for all shared ones.
 
 mod hosts;
+mod owners;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{EnvoyConfigName, Ingress, IngressPath, PathMatch, SecretName, ServiceName};
+use model::{EnvoyConfigName, Ingress, IngressPath, NewDefault, PathMatch, SecretName, ServiceName};
 use serde_json::Value;
 
 use self::hosts::{Hosts, Path, Tls};
+use self::owners::Owners;
 use crate::listener::Settings;
 use crate::options::words;
 use crate::{Options, Plan, Problem, Served, objects, resources};
@@ -42,6 +44,7 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     let mut host_ports: BTreeMap<u16, String> =
         shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
     let (has_tls, mut room) = (ingresses.iter().any(|it| is_shared(it) && !it.tls.is_empty()), MAX_SHARED);
+    let mut owners = Owners::default();
     for ingress in ingresses {
         let (namespace, name) = (Arc::clone(&ingress.namespace), Arc::clone(&ingress.name));
         let problem = |message| Problem {
@@ -56,7 +59,12 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
                 continue;
             };
             room = left;
-            plan.problems.extend(fill(shared, ingress, options).into_iter().map(problem));
+            let taken = owners.claim(ingress);
+            let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
+            plan.problems.extend(taken.iter().map(|(host, owner)| problem(owners::problem(host, owner, is_enforced))));
+            let rest =
+                (is_enforced && !taken.is_empty()).then(|| owners::without(ingress, |host| taken.contains_key(host)));
+            plan.problems.extend(fill(shared, rest.as_ref().unwrap_or(ingress), options).into_iter().map(problem));
             shared_service.clone()
         } else {
             let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
@@ -148,8 +156,8 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
     let paths = ingress.paths.iter().map(|path| (&path.host, Some(path.path.clone()), &path.backend));
     for (host, path, backend) in paths.chain(fallbacks) {
         let routes = listener.paths.entry(host.clone()).or_default();
-        match routes.iter().find(|route| route.path == path) {
-            Some(first) if first.backend == *backend => {}
+        match routes.iter_mut().find(|route| route.path == path) {
+            Some(first) if first.backend == *backend => first.is_closed |= ingress.settings.is_closed,
             Some(first) => problems.push(format!(
                 "{} goes to {}, by an earlier rule or Ingress",
                 words_for(host, &path),

@@ -45,6 +45,8 @@ pub enum NewDefault {
     EnvoyLimitsForNamespaces,
     /// A Gateway's listener for HTTPS offers HTTP/2 if it admits GRPCRoutes, and not only once it has one.
     Http2BeforeRoutes,
+    /// Only one namespace has rules for a host name of the shared Ingresses, unless it admits others.
+    HostOwners,
 }
 
 // === impl Defaults ===
@@ -104,7 +106,7 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 15] = [
+    pub const ALL: [Self; 16] = [
         Self::AllDevices,
         Self::SourcesByRoute,
         Self::LocalRoutesAreHost,
@@ -120,6 +122,7 @@ impl NewDefault {
         Self::AskedRestrictions,
         Self::EnvoyLimitsForNamespaces,
         Self::Http2BeforeRoutes,
+        Self::HostOwners,
     ];
 
     pub fn since(self) -> Release {
@@ -138,7 +141,8 @@ impl NewDefault {
             Self::PublishedAbilitiesOnly
             | Self::AskedRestrictions
             | Self::EnvoyLimitsForNamespaces
-            | Self::Http2BeforeRoutes => Release::V0_4,
+            | Self::Http2BeforeRoutes
+            | Self::HostOwners => Release::V0_4,
         }
     }
 }

@@ -43,19 +43,26 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
         shared("wider", "us.shop.example", "*.shop.example", "good"),
         of_other(ingress("thief", &["eu.shop.example Prefix / far:tls"], &passthrough)),
         of_other(shared("careless", "us.shop.example", "us.shop.example", "missing")),
+        of_other(ingress("login", &["eu.shop.example Prefix /login far"], &[("loadbalancer-mode", "shared")])),
         of_other(secret("unfit", &chain, &other_key)),
         of_other(shared("unfit", "unfit.example", "unfit.example", "unfit")),
     ];
     let file = Objects::new(cluster, "tenants", &objects)?;
     let ip = addresses(cluster, "kube-system/cilium-ingress", false, 3)?.balancer.context("it has one")?.ip();
-    let answers = |host: &str| {
+    let asks = |host: &str, path: &str| {
         let ca = authority_file(folder.path());
         let curl = format!("curl -sSf -m 3 --noproxy '*' --cacert {} --resolve {host}:443:{ip}", ca.display());
-        wait_until(&format!("{host} answers"), SETTLE * 2, || cluster.outside.run(&format!("{curl} https://{host}/")))
+        wait_until(&format!("{host} answers"), SETTLE * 2, || {
+            cluster.outside.run(&format!("{curl} https://{host}{path}"))
+        })
     };
+    let answers = |host| asks(host, "/");
     answers("eu.shop.example")?;
     answers("us.shop.example")?;
-    cluster.shows("statedb show alarms", "Ingress other/thief: TLS for eu.shop.example is taken")?;
+    cluster
+        .shows("statedb show alarms", "Ingress other/thief: eu.shop.example belongs to the older Ingress demo/wide")?;
+    let login = asks("eu.shop.example", "/login")?;
+    ensure!(login.starts_with("near"), "another namespace has taken a path: {login}");
     cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
     objects.push(of_other(shared("unfit-too", "www.unfit.example", "www.unfit.example", "unfit")));
     objects.push(shared("new", "new.example", "new.example", "good"));

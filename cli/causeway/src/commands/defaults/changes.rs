@@ -86,6 +86,7 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
         NewDefault::Http2BeforeRoutes => {
             options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn")
         }
+        NewDefault::HostOwners => options.is_on("enable-ingress-controller"),
         NewDefault::SourcesByRoute
         | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies
@@ -142,6 +143,9 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         }
         NewDefault::Http2BeforeRoutes => {
             "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
+        }
+        NewDefault::HostOwners => {
+            "A host name of the shared Ingresses belongs to the namespace of the oldest. Alarms name the Ingresses that would lose rules"
         }
         NewDefault::AskedRestrictions => {
             "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \

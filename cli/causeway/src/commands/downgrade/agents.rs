@@ -206,6 +206,9 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::Http2BeforeRoutes => Loss::other(
             "Listeners for HTTPS without a GRPCRoute no longer offer HTTP/2, and their open connections end once",
         ),
+        NewDefault::HostOwners => {
+            Loss::of_security("Any namespace can add paths to the host names of the shared Ingresses")
+        }
         NewDefault::AskedRestrictions => Loss::of_security(
             "Services open with all their types and on all nodes, whatever service.cilium.io/type and /node say, and their external IPs \
              to all sources. Ingresses with ingress-nginx's annotations for logins or source ranges open to everybody",
