@@ -11,6 +11,8 @@ use statedb::disk;
 use tables::{ServiceListener, ServiceListeners};
 
 const TABLE: &str = "envoy-ports";
+/// Names the ports at which nothing listens.
+const CLOSED: &str = "closed";
 
 /// The first of the two ports of each listener, by `NAMESPACE/OBJECT/LISTENER`. They are saved, because open connections and the
 /// kernel's backends have them.
@@ -28,6 +30,8 @@ pub struct Ports {
 #[derive(Default)]
 pub(crate) struct Configs {
     pub(crate) by_name: BTreeMap<EnvoyConfigName, Arc<EnvoyConfig>>,
+    /// Those that Envoy does not get. Their Services lead nowhere, because a listener may be what guards them.
+    pub(crate) closed: Vec<Arc<EnvoyConfig>>,
     /// The node's ingress addresses.
     pub(crate) ips: Vec<IpAddr>,
 }
@@ -56,6 +60,7 @@ impl Ports {
             .by_name
             .values()
             .flat_map(|config| config.services.iter().map(|it| name(&config.name, &it.listener)));
+        let all = all.chain((!configs.closed.is_empty()).then(|| CLOSED.to_owned()));
         let (wanted, before): (BTreeSet<String>, _) = (all.collect(), self.by_name.clone());
         let mut taken: BTreeSet<u16> = before.values().copied().collect();
         self.by_name.retain(|name, _| wanted.contains(name));
@@ -96,7 +101,7 @@ impl Configs {
             by_port: BTreeMap::new(),
             udp: Vec::new(),
         };
-        for config in self.by_name.values() {
+        for config in self.by_name.values().chain(&self.closed) {
             config.udp.iter().for_each(|route| {
                 rows.entry(&route.service).or_insert_with(|| empty(&route.service)).udp.push(route.clone())
             });
@@ -106,7 +111,8 @@ impl Configs {
                 continue;
             }
             for redirect in &config.services {
-                let Some(first) = ports.get(&config.name, &redirect.listener) else {
+                let closed = || ports.by_name.get(CLOSED).copied();
+                let Some(first) = ports.get(&config.name, &redirect.listener).or_else(closed) else {
                     problem(format!("no port is free for its listener {}", redirect.listener));
                     continue;
                 };
@@ -153,6 +159,7 @@ mod tests {
                 services,
                 backend_ports,
                 resources,
+                tenant: namespace.into(),
                 memory: 0,
                 listens_on_host: false,
                 listeners,
@@ -162,7 +169,11 @@ mod tests {
             };
             (config.name.clone(), Arc::new(config))
         };
-        Configs { by_name: all.iter().map(config).collect(), ips: vec!["10.0.0.253".parse().unwrap()] }
+        Configs {
+            by_name: all.iter().map(config).collect(),
+            closed: Vec::new(),
+            ips: vec!["10.0.0.253".parse().unwrap()],
+        }
     }
 
     #[test]

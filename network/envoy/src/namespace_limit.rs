@@ -1,9 +1,10 @@
 //! What the objects of one namespace may take of the node's Envoy, which serves all namespaces.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 use model::{EnvoyConfig, EnvoyConfigName};
+
+use crate::configs::Configs;
 
 #[derive(Debug, Clone, Copy)]
 pub struct NamespaceLimit {
@@ -16,27 +17,27 @@ pub struct NamespaceLimit {
 impl NamespaceLimit {
     pub const DEFAULT_MEBIBYTES: usize = 128;
 
-    /// Removes the objects beyond the limit, and returns why. Those that are served go first, so a new one takes nothing from them.
+    /// Closes the objects beyond the limit, and returns why. Those that are served go first, so a new one takes nothing from them.
     pub(crate) fn apply(
         self,
-        configs: &mut BTreeMap<EnvoyConfigName, Arc<EnvoyConfig>>,
-        is_served: impl Fn(&EnvoyConfigName) -> bool,
+        configs: &mut Configs,
+        is_served: impl Fn(&EnvoyConfig) -> bool,
     ) -> Vec<(EnvoyConfigName, String)> {
         let Self { mebibytes, is_enforced } = self;
         let mut in_order: Vec<_> =
-            configs.values().filter(|it| mebibytes > 0 && !it.name.namespace.is_empty()).collect();
-        in_order.sort_by_key(|config| !is_served(&config.name));
+            configs.by_name.values().filter(|it| mebibytes > 0 && !it.tenant.is_empty()).collect();
+        in_order.sort_by_key(|config| !is_served(config));
         let mut room: BTreeMap<&str, usize> = BTreeMap::new();
         let mut beyond = Vec::new();
         for config in in_order {
-            let left = room.entry(&config.name.namespace).or_insert(mebibytes.saturating_mul(1 << 20));
+            let left = room.entry(&config.tenant).or_insert(mebibytes.saturating_mul(1 << 20));
             match left.checked_sub(config.memory) {
                 Some(rest) => *left = rest,
                 None => beyond.push(config.name.clone()),
             }
         }
         if is_enforced {
-            beyond.iter().for_each(|name| _ = configs.remove(name));
+            configs.closed = beyond.iter().filter_map(|name| configs.by_name.remove(name)).collect();
         }
         let result = if is_enforced { "it is not served" } else { "newer defaults will not serve it" };
         let why = format!(

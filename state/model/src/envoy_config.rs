@@ -24,6 +24,8 @@ pub struct EnvoyConfig {
     pub backend_ports: Vec<ServiceRef>,
     /// A JSON array, which has been checked.
     pub resources: Arc<str>,
+    /// The namespace whose objects it is of or was made for; empty for an administrator's clusterwide one.
+    pub tenant: Arc<str>,
     /// About how many bytes of Envoy's memory they take.
     pub memory: usize,
     /// Whether a listener has an address of its own, on the host's network.

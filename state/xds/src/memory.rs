@@ -19,8 +19,11 @@ const MAGLEV_SIZE: f64 = 65_537.0;
 pub fn memory_of(resources: &[Value], json_len: usize) -> usize {
     let of_kind = |kind| resources.iter().filter(move |it| Kind::of(it) == Some(kind));
     let clusters = of_kind(Kind::Cluster).map(|cluster| table(cluster).saturating_add(CLUSTER));
-    let all = clusters.fold(json_len * PER_BYTE_OF_JSON, usize::saturating_add);
-    all.max(of_kind(Kind::Listener).count() * LISTENER)
+    let listeners = of_kind(Kind::Listener).count();
+    // Each listener gets a copy of the routes that it names.
+    let copied: usize = of_kind(Kind::Routes).filter(|_| listeners > 1).map(|table| table.to_string().len()).sum();
+    let text = json_len + copied * listeners.saturating_sub(1);
+    clusters.fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * LISTENER)
 }
 
 fn table(cluster: &Value) -> usize {

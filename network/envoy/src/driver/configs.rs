@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::{
-    Aggregates, ClusterName, Direction, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity, PortPrefix,
-    PortProto, Protocol,
+    Aggregates, ClusterName, Direction, EnvoyConfig, EnvoyConfigName, Labels, Node, NodeName, NumericIdentity,
+    PortPrefix, PortProto, Protocol,
 };
 use statedb::{Changes, Initializer, Reader, Watch, Writer};
 use tables::{EnvoyBackends, NodeRow, PolicyLookup, PolicyMapRow, PolicyVerdict, RoutingObject, ServiceListeners};
@@ -84,10 +84,17 @@ impl Follower {
         let ours = objects.iter().filter_map(|row| row.config()).filter(|config| config.nodes.matches(&labels));
         let mut configs = Configs {
             by_name: ours.map(|it| (it.name.clone(), Arc::clone(it))).collect(),
+            closed: Vec::new(),
             ips: node.ingress_ips().collect(),
         };
-        let is_served = |name: &EnvoyConfigName| core.configs().is_some_and(|served| served.by_name.contains_key(name));
-        self.beyond_limit = self.inputs.namespace_limit.apply(&mut configs.by_name, is_served);
+        // The ports outlive the agent.
+        let has_port =
+            |config: &EnvoyConfig| config.listeners.iter().any(|it| self.inputs.ports.get(&config.name, it).is_some());
+        let is_served = |config: &EnvoyConfig| match core.configs() {
+            Some(served) => served.by_name.contains_key(&config.name),
+            None => has_port(config),
+        };
+        self.beyond_limit = self.inputs.namespace_limit.apply(&mut configs, is_served);
         self.on_host = configs.by_name.values().filter(|it| it.listens_on_host).map(|it| it.name.clone()).collect();
         self.inputs.ports.assign(&configs);
         core.handle_configs(configs);

@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use gateway::MANAGED_BY;
 use model::{Defaults, EnvoyConfig, EnvoyConfigName, NewDefault, ServiceName, ServiceRedirect, ServiceRef, UdpRoute};
 use serde_json::Value;
 
@@ -41,6 +42,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         keeps_source: keeps_source(&value["metadata"])?,
         services: Vec::new(),
         backend_ports: Vec::new(),
+        tenant: Arc::clone(&key.namespace),
         memory: xds::memory_of(&checked.resources, text.len()),
         listens_on_host: checked.resources.iter().any(|resource| resource["address"]["socket_address"].is_object()),
         resources: text.into(),
@@ -52,6 +54,11 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     for at in services? {
         config.services.push(redirect(&at, &config)?);
     }
+    if config.tenant.is_empty() && value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1 {
+        config.tenant = config.services.first().map_or("", |first| first.service.namespace()).into();
+    }
+    // Each family has a copy.
+    config.memory = config.memory.saturating_mul(1 + usize::from(config.keeps_source));
     for at in backends? {
         let mut fields = at.fields()?;
         let service = service(&at, &mut fields, &key.namespace)?;
