@@ -5,6 +5,7 @@ use std::{io, sync::Arc, time::Duration};
 use tokio::{
     sync::{OwnedSemaphorePermit, Semaphore},
     task::JoinSet,
+    time::Instant,
 };
 
 use super::{
@@ -14,7 +15,7 @@ use super::{
     snapshots,
 };
 use crate::{
-    core::members::Member,
+    core::{members::Member, message::Body},
     edge::{Accepted, Listener},
 };
 
@@ -24,6 +25,8 @@ const STRANGERS: usize = 256;
 const PAUSE: Duration = Duration::from_millis(50);
 /// How long other members have to vouch for a sender, within the time of its greeting.
 const ASKING: Duration = Duration::from_secs(2);
+/// How long a sender that is not in this member's list is heard, before the others are asked again.
+const ON_TRUST: Duration = Duration::from_secs(10);
 
 /// Who has opened a connection.
 struct Sender {
@@ -141,16 +144,20 @@ async fn is_vouched_for(network: &Network, known: &[Member], id: u64, name: &str
 }
 
 async fn receive(network: &Network, mut connection: Connection, sender: &Sender) -> io::Result<()> {
+    let began = Instant::now();
     loop {
-        let batch: Batch = connection.receive(FRAME_BYTES, 2 * PATIENCE + 10 * network.options.election).await?;
+        let mut batch: Batch = connection.receive(FRAME_BYTES, 2 * PATIENCE + 10 * network.options.election).await?;
         if batch.messages.iter().any(|message| message.from != sender.id) {
             return Err(io::Error::other(format!("member {:x} sends in the name of another one", sender.id)));
         }
-        // The member may have got its name since the greeting.
-        if network.options.names_members
-            && let Standing::Impostor(why) = standing(&network.members.lock(), sender.id, &sender.name)
-        {
-            return Err(io::Error::other(why));
+        // The list may have changed since the greeting.
+        match network.options.names_members.then(|| standing(&network.members.lock(), sender.id, &sender.name)) {
+            Some(Standing::Impostor(why)) => return Err(io::Error::other(why)),
+            Some(Standing::Unknown) if began.elapsed() > ON_TRUST => {
+                return Err(io::Error::other(format!("{:x} is still no member: it must connect again", sender.id)));
+            }
+            Some(Standing::Unknown) => batch.messages.retain(|message| !matches!(message.body, Some(Body::Removed(_)))),
+            Some(Standing::Member) | None => {}
         }
         network.handle.receive(batch.messages);
         // A sender that never pauses must not keep this member's answers from leaving.
