@@ -24,6 +24,7 @@ pub(super) fn prepare(base: Base<'_>, datapath: &datapath::Config) -> Result<Opt
         own: own.clone(),
         datapath: datapath.clone(),
         pools: pools(base),
+        defaults: args.defaults(),
         store_ports: follow_store_ports(base)?,
         state_dir: args.state_dir.clone(),
         lib_dir: args.lib_dir.clone(),

@@ -30,6 +30,8 @@ pub enum ConfigCell {
     StorePorts = 11,
     /// Four more.
     MoreStorePorts = 12,
+    /// 1 if the node itself, like its pods, reaches only known nodes in the ranges of pods.
+    HostKeepsToRanges = 13,
 }
 
 impl ConfigCell {

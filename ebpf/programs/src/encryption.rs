@@ -207,6 +207,9 @@ fn is_held_to_ranges<F: FamilyMaps>(headers: &Headers<F>) -> bool {
     if is_own_pod::<F>(&headers.source) {
         return true;
     }
+    if CONFIG.get(ConfigCell::HostKeepsToRanges as u32) != Some(&1) {
+        return false;
+    }
     let answers_ssh = headers.proto == TCP && headers.ports[0] == SSH.to_be();
     ipcache::is_of_host::<F>(&headers.source) && !answers_ssh && !headers.leads_to_keys()
 }

@@ -64,6 +64,14 @@ impl Maps {
         set_cell(&self.root, ConfigCell::WireguardDevices, u64::from(second) << 32 | u64::from(first))
     }
 
+    /// Says whether the node itself reaches only known nodes in the ranges of pods.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn keep_host_to_ranges(&mut self, keeps: bool) -> Result<(), Error> {
+        set_cell(&self.root, ConfigCell::HostKeepsToRanges, keeps.into())
+    }
+
     /// Lets the node use these TCP ports in the clear, beside [`crate::Config::clear_ports`]. The first eight count.
     ///
     /// # Errors

@@ -153,7 +153,16 @@ pub(crate) mod tests {
         datapath.router_ipv4 = Some([10, 0, 1, 1].into());
         let (state_dir, lib_dir) = Default::default();
         let store_ports = tokio::sync::watch::channel(Default::default()).1;
-        Config { options, own: node("east", 1, None), datapath, pools: Vec::new(), store_ports, state_dir, lib_dir }
+        Config {
+            options,
+            own: node("east", 1, None),
+            datapath,
+            pools: Vec::new(),
+            defaults: Default::default(),
+            store_ports,
+            state_dir,
+            lib_dir,
+        }
     }
 
     #[test]

@@ -9,7 +9,7 @@ use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
 use datapath::encryption::{EncryptionPeer, Maps};
-use model::{Node, Prefix, Source};
+use model::{NewDefault, Node, Prefix, Source};
 use netlink::Netlink;
 use statedb::Snapshot;
 use tables::{Alarm, NodeRow};
@@ -77,6 +77,8 @@ impl Reconciler {
         if config.options.is_strict() {
             maps.end_beginning()?;
         }
+        let is_default = config.defaults.have(NewDefault::HostKeepsToPodRanges);
+        maps.keep_host_to_ranges(is_default || config.options.enable_encryption_strict_mode_egress)?;
         let mut reconciler = Self {
             removals: Removals::watch(kind)?,
             store_ports: StorePorts::default(),

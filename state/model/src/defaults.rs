@@ -47,6 +47,8 @@ pub enum NewDefault {
     Http2BeforeRoutes,
     /// Only one namespace has rules for a host name of the shared Ingresses, unless it admits others.
     HostOwners,
+    /// With encryption, the node itself sends nothing to unknown addresses in the ranges of pods, also without strict mode.
+    HostKeepsToPodRanges,
 }
 
 // === impl Defaults ===
@@ -106,7 +108,7 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 16] = [
+    pub const ALL: [Self; 17] = [
         Self::AllDevices,
         Self::SourcesByRoute,
         Self::LocalRoutesAreHost,
@@ -123,6 +125,7 @@ impl NewDefault {
         Self::EnvoyLimitsForNamespaces,
         Self::Http2BeforeRoutes,
         Self::HostOwners,
+        Self::HostKeepsToPodRanges,
     ];
 
     pub fn since(self) -> Release {
@@ -142,7 +145,8 @@ impl NewDefault {
             | Self::AskedRestrictions
             | Self::EnvoyLimitsForNamespaces
             | Self::Http2BeforeRoutes
-            | Self::HostOwners => Release::V0_4,
+            | Self::HostOwners
+            | Self::HostKeepsToPodRanges => Release::V0_4,
         }
     }
 }

@@ -54,7 +54,16 @@ fn ours(mesh: &mut Mesh, batches: &[&[Node]]) -> Result<Vec<f64>> {
     own.addresses.push(NodeAddress { kind: AddressKind::InternalIp, ip: plan.ipv4.into() });
     let (state_dir, lib_dir) = (plan.state_dir.clone(), plan.lib_dir.clone());
     let store_ports = tokio::sync::watch::channel(Default::default()).1;
-    let config = Config { options, own, datapath, pools: Vec::new(), store_ports, state_dir, lib_dir };
+    let config = Config {
+        options,
+        own,
+        datapath,
+        pools: Vec::new(),
+        defaults: Default::default(),
+        store_ports,
+        state_dir,
+        lib_dir,
+    };
     Namespace::open(&plan.netns)?.enter(|| {
         let (encryption, (table, nodes)) = (Encryption::prepare(config)?.context("it encrypts")?, statedb::table());
         let add = |batch: &&[Node]| {

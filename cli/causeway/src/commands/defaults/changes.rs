@@ -87,6 +87,9 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
             options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn")
         }
         NewDefault::HostOwners => options.is_on("enable-ingress-controller"),
+        NewDefault::HostKeepsToPodRanges => {
+            options.encrypts() && !options.is_on("enable-encryption-strict-mode-egress")
+        }
         NewDefault::SourcesByRoute
         | NewDefault::SourceRangesInside
         | NewDefault::LimitsForLargePolicies
@@ -146,6 +149,10 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         }
         NewDefault::HostOwners => {
             "A host name of the shared Ingresses belongs to the namespace of the oldest. Alarms name the Ingresses that would lose rules"
+        }
+        NewDefault::HostKeepsToPodRanges => {
+            "A node's own processes no longer reach hosts within the cluster's pool that are no pods. If the pool overlaps your network, \
+             narrow it by --encryption-strict-egress-cidr first"
         }
         NewDefault::AskedRestrictions => {
             "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \
