@@ -151,7 +151,9 @@ fn has_lost_its_peer<F: FamilyMaps>(skb: Skb, entry: *mut CtEntry, packet: &mut 
 
 /// The identity in a tunnel's header is not enough: a node that has lost its store must keep its flows.
 #[inline(always)]
-fn has_other_owner<F: FamilyMaps>(_: Skb, packet: &mut Packet<F>, peer: u32) -> bool {
+fn has_other_owner<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, peer: u32) -> bool {
+    // The compiler would not pass a context that is not used, and the verifier demands it.
+    let peer = skb.forget(peer);
     let is_of_pod = peer >= FIRST_OF_PODS && !ebpf_abi::is_local(peer);
     is_of_pod && ipcache::resolve::<F>(&packet.saddr()).identity != peer
 }

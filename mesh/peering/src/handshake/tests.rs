@@ -175,6 +175,8 @@ fn no_change_of_a_file_goes_unnoticed() {
         }
         let Ok(changed) = Reply::parse(&String::from_utf8_lossy(&bytes)) else { continue };
         if let Ok((found, _)) = east.host.check_reply(&changed) {
+            // They are outside the proof, which release 0.3.0 must be able to check.
+            let found = Facts { options: facts.options.clone(), ..found };
             assert_eq!((found, changed.fingerprint()), (facts.clone(), reply.fingerprint()));
         }
     }
