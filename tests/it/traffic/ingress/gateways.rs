@@ -409,7 +409,7 @@ pub(crate) fn a_first_grpc_route_cuts_no_connection(cluster: &Cluster) -> Result
         std::thread::sleep(SETTLE / 10);
         let grpc = in_namespace("tenant", route("GRPCRoute", "calls", ("", "calls.example"), json!([{}])));
         let _tenant = Objects::new(cluster, "calls", &[grpc])?;
-        answers("calls.example", "503")?;
+        cluster.shows("envoy config routes", "calls.example")?;
         ensure!(slow.join().expect("it does not panic")? == "200");
         Ok(())
     })
