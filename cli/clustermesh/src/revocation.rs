@@ -76,7 +76,7 @@ impl Revocation {
         let Self::Remains(urls) = self else { return Ok(()) };
         bail!(
             "cluster {name} can STILL read {own}, because the API server at {} does not confirm: run `causeway clustermesh \
-             access --revoke {name}` on its host. If that host is gone for good, run `causeway kvstore del {}`",
+             access --revoke {name}` on its host. If that host is gone for good, run `causeway kvstore delete {}`",
             urls.join(", "),
             readers_key(own, &urls[0])
         )

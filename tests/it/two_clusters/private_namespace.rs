@@ -12,7 +12,7 @@ pub(super) fn its_pods_are_not_exported(hosts: &Hosts) -> Result<()> {
         let metadata = format!("{{name: vault, annotations: {{clustermesh.cilium.io/global: \"{is_global}\"}}}}");
         a1.run(&format!("echo '{{apiVersion: v1, kind: Namespace, metadata: {metadata}}}' | causeway apply -f -"))
     };
-    let exported = "causeway kvstore --kvstore-opt=etcd.config=/etc/causeway/mesh/alpha get --prefix cilium/state/";
+    let exported = "causeway kvstore --kvstore-opt=etcd.config=/etc/causeway/mesh/alpha get --recursive cilium/state/";
     declare(false)?;
     says(a1, "causeway kvstore get causeway/v1/alpha/global-namespaces", |said| said.contains("all-but vault"))?;
     a1.run("causeway endpoint add vault/hidden --netns hidden --create --label app=hidden")?;
