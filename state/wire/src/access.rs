@@ -13,6 +13,8 @@
 //! root                    role root     everything
 //! node:<host>             role host     all keys of Cilium and Causeway, also to write: agents, operators, API servers;
 //!                                       applied objects only to read
+//! k8s-node:<node>         role host     the same, for the pods on a node of Kubernetes
+//! k8s-placer:<node>       role causeway:members
 //! ```
 //! The user name is the common name of the client's certificate.
 
@@ -23,6 +25,8 @@ use crate::{Source, cluster_config, heartbeat, synced};
 pub const REMOTE: &str = "remote";
 pub const LOCAL: &str = "local";
 pub const HOST: &str = "host";
+/// In Causeway's store this role may add, promote and remove members.
+pub const MEMBERS: &str = "causeway:members";
 
 /// Keys that a role may access.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -33,6 +33,8 @@ pub(crate) use rows::AuthRows;
 
 /// The user that must exist while authentication is enabled, and the role that has all permissions.
 pub(crate) const ROOT: &str = "root";
+/// The role that may change the members, which in etcd only root may. It gives no other permission.
+const MEMBERS: &str = "causeway:members";
 /// Accounted bytes per user, role or permission, in addition to its texts: their tree nodes and lists may be half full.
 const ROW_BYTES: u64 = 256;
 
@@ -48,6 +50,7 @@ pub(crate) enum Access {
 pub(crate) enum Privilege {
     None,
     User,
+    Members,
     Root,
 }
 
@@ -175,6 +178,13 @@ impl Auth {
             }
             Principal::Anonymous | Principal::User { .. } => Err(Failure::UserEmpty),
         }
+    }
+
+    /// # Errors
+    /// When the principal may not change the members.
+    pub(crate) fn permit_members(&self, principal: &Principal) -> Result<(), Failure> {
+        let has_role = self.users.get(principal.name()).is_some_and(|user| user.has(MEMBERS));
+        if has_role { Ok(()) } else { self.permit_root(principal) }
     }
 
     /// # Errors

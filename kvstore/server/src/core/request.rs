@@ -223,7 +223,7 @@ impl Core {
             Request::Members { linearizable: true } => self.read_for(now, call, caller, Read::Members),
             Request::Members { linearizable: false } => self.list_members(call, &caller),
             Request::ChangeMembers(change) => {
-                self.check_privilege(&caller, Privilege::Root)?;
+                self.check_privilege(&caller, Privilege::Members)?;
                 let change = self.prepare_change(*change)?;
                 let entry = (Kind::Member, 0, change.encode_to_vec().into());
                 self.propose(now, (call, &caller), entry, Write::Member(Box::new(change)))
@@ -294,6 +294,9 @@ impl Core {
         }
         let principal = self.state.auth.identify(caller)?;
         self.state.permit(&principal, &write)?;
+        // Members of 0.3.0 and before apply a change of members only for root, and all members must come to the same result.
+        let is_delegated = matches!(write, Write::Member(_)) && self.state.auth.permit_root(&principal).is_err();
+        let principal = if is_delegated { Principal::Store } else { principal };
         self.submit(now, (Some(call), principal), entry, write);
         Ok(())
     }

@@ -33,7 +33,8 @@ impl State {
                 self.permit_lease(principal, *id, Access::Write)
             }
             Write::LeaseExpire { .. } | Write::LeaseNotes { .. } | Write::Hash => Ok(()),
-            Write::Compact(_) | Write::Auth(_) | Write::Member(_) => self.auth.permit_root(principal),
+            Write::Compact(_) | Write::Auth(_) => self.auth.permit_root(principal),
+            Write::Member(_) => self.auth.permit_members(principal),
             Write::Alarm { request, .. } => self.permit_privilege(principal, alarm_privilege(request)),
         }
     }
@@ -42,6 +43,7 @@ impl State {
         match privilege {
             Privilege::None => Ok(()),
             Privilege::User => self.auth.permit_user(principal),
+            Privilege::Members => self.auth.permit_members(principal),
             Privilege::Root => self.auth.permit_root(principal),
         }
     }
