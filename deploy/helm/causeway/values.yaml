@@ -74,8 +74,12 @@ store:
     method: ~
   extraArgs: []
   resources: {}
-  # The container beside it that keeps its users. Default: the requests of initResources.
   users:
+    # Each node has its own user and certificate, and only the nodes of members get root's key. Default: true.
+    perNode: ~
+    # The nodes whose access has ended, by name.
+    revokedNodes: []
+    # For the container that keeps the users. Default: the requests of initResources.
     resources: {}
 
 # kvstore, doublewrite-readkvstore, doublewrite-readcrd or crd: whether identities are CiliumIdentity objects, too.

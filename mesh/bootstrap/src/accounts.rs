@@ -8,19 +8,21 @@
 //! Checked forever, because a store may be restored empty or from an old snapshot. Works with any etcd v3 store. Users
 //! that others added, and additional permissions of the role `host`, are kept. In an etcd of the cluster's owner no user is changed.
 
+mod keeper;
 mod plan;
 mod requests;
+mod users;
 
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use etcd_client::Client;
-use kvstore::{AuthStatus, EtcdConfig};
+use kvstore::EtcdConfig;
 use model::NodeName;
 use tokio::sync::Mutex;
 
-use self::plan::changes;
+pub use self::keeper::UserKeeper;
+pub use self::users::{ChartUser, Users};
 use crate::hosts::Hosts;
 use crate::{Layout, own_etcd};
 
@@ -37,10 +39,8 @@ const SYNC_TIMEOUT: Duration = Duration::from_secs(10);
 /// Synchronises the store's users with `pki/hosts`.
 pub(crate) struct Accounts {
     pki: PathBuf,
-    root: EtcdConfig,
-    store: Client,
-    /// The last synchronised state: nothing needs to be done while both are unchanged.
-    synced: Mutex<Option<(AuthStatus, Hosts)>>,
+    keeper: UserKeeper,
+    syncing: Mutex<()>,
 }
 
 /// The store user of a host. The prefix prevents a host from taking the name of another user, such as root.
@@ -109,13 +109,15 @@ impl Accounts {
         } else {
             return Ok(None);
         };
-        let store = kvstore::etcd_client(&root).await.context("use the certificate of the store's user root")?;
-        Ok(Some(Self { pki: pki.to_owned(), root, store, synced: Mutex::default() }))
+        Ok(Some(Self { pki: pki.to_owned(), keeper: UserKeeper::open(root).await?, syncing: Mutex::default() }))
     }
 
     /// Takes what other servers have changed, if the store answers soon. Without the store nobody can join anyway.
     pub(crate) async fn take_shared_files(&self) {
-        drop(tokio::time::timeout(2 * RETRY_DELAY, crate::servers::share(&self.pki, &mut self.store.clone())).await);
+        drop(
+            tokio::time::timeout(2 * RETRY_DELAY, crate::servers::share(&self.pki, &mut self.keeper.store.clone()))
+                .await,
+        );
     }
 
     /// Promotes the learners of further servers. Never returns.
@@ -123,7 +125,7 @@ impl Accounts {
         if own_etcd::is_used(&self.pki) {
             return std::future::pending().await;
         }
-        crate::servers::keep_promoting(self.pki.clone(), self.root.clone(), self.store.clone()).await;
+        crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()).await;
     }
 
     /// Keeps the users synchronised. Never returns.
@@ -155,7 +157,7 @@ impl Accounts {
     /// When the store does not answer in time, or refuses. Completed changes stay, and the next attempt continues from
     /// there.
     pub(crate) async fn sync(&self) -> Result<()> {
-        let late = || format!("the store at {} does not answer", self.root.endpoints.join(", "));
+        let late = || format!("the store at {} does not answer", self.keeper.root.endpoints.join(", "));
         let repeated = async {
             // `causeway token --revoke` and the join server may both have made the same change. And after a member's death,
             // requests fail until the client has noticed it.
@@ -171,25 +173,12 @@ impl Accounts {
     }
 
     async fn try_sync(&self) -> Result<()> {
-        let mut synced = self.synced.lock().await;
-        crate::servers::share(&self.pki, &mut self.store.clone()).await?;
+        // Or an older list of hosts could be applied after a newer one.
+        let _only = self.syncing.lock().await;
+        crate::servers::share(&self.pki, &mut self.keeper.store.clone()).await?;
         if own_etcd::is_used(&self.pki) {
             return Ok(());
         }
-        let hosts = Hosts::read(&self.pki)?;
-        let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
-        if synced.as_ref().is_some_and(|(was, of)| (was, of) == (&status, &hosts)) {
-            return Ok(());
-        }
-        let mut store = self.store.clone();
-        for change in changes(&requests::read_users(&mut store, status).await?, &hosts) {
-            requests::apply_change(&mut store, &change)
-                .await
-                .with_context(|| format!("change the store's users: {change}"))?;
-            tracing::info!("the store's users change: {change}");
-        }
-        let status = kvstore::auth_status(&self.root).await.context("ask the store whether it has users")?;
-        *synced = Some((status, hosts));
-        Ok(())
+        self.keeper.update(Users::of_hosts(&Hosts::read(&self.pki)?)).await
     }
 }

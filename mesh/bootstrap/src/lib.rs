@@ -33,7 +33,7 @@ mod servers;
 mod token;
 mod units;
 
-pub use accounts::{keep_users, revoke, share_secrets};
+pub use accounts::{ChartUser, UserKeeper, Users, keep_users, revoke, share_secrets};
 pub use address_change::{check_store_address, follow_store};
 pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join};
 pub use cluster_options::cluster_options;

@@ -87,6 +87,19 @@ impl Cluster<'_> {
         testbed::run(&self.mesh.cluster("east")?.store_netns, &[&[&causeway, "chart"], words, &[&kubeconfig]].concat())
     }
 
+    /// Creates a pod of this account on a node, and returns the path of a kubeconfig with its token.
+    fn as_pod(&self, account: &str, node: &str, labels: &Value) -> Result<String> {
+        let name = format!("{account}-on-{node}");
+        let spec =
+            json!({"nodeName": node, "serviceAccountName": account, "containers": [{"name": "main", "image": "none"}]});
+        if self.api.get(&format!("{CORE}/pods/{name}")).is_err() {
+            let pod = json!({"metadata": {"name": name, "labels": labels}, "spec": spec});
+            self.api.request("POST", &format!("{CORE}/pods"), Some(&pod.to_string()))?;
+        }
+        self.api.log_in_pod(account, &name)?;
+        Ok(self.api.kubeconfig(&name))
+    }
+
     /// A container of a Deployment, by its position.
     fn container(&self, deployment: &str, index: usize) -> Result<Value> {
         Ok(self.api.get(&format!("{APPS}/deployments/{deployment}"))?["spec"]["template"]["spec"]["containers"][index]

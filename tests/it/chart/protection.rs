@@ -107,3 +107,25 @@ fn authentication_reaches_the_agents() {
         assert_eq!(objects.option("mesh-auth-mutual-listener-port"), "4251");
     });
 }
+
+/// A kubelet may read every Secret that one of its pods mounts, whole.
+#[test]
+fn only_members_get_the_keys_of_the_store() {
+    with_helm(|| {
+        let holders = |objects: &Objects| {
+            let has_key =
+                |pod: &str| ["root-cert", "ca\""].iter().any(|it| pod.contains(&format!("causeway-store-{it}")));
+            let all = objects.0.iter().filter(|object| has_key(&object["spec"]["template"].to_string()));
+            Vec::from_iter(all.map(|object| object["metadata"]["name"].clone()))
+        };
+        let objects = Objects::of(&format!("defaultsOf=0.4.0,{}", super::MESH));
+        assert_eq!(holders(&objects), ["causeway-store"]);
+        for name in ["causeway-store", "causeway-certificates"] {
+            let selector = &objects.get("Deployment", name)["spec"]["template"]["spec"]["nodeSelector"];
+            assert_eq!(selector["causeway/store"], "true", "{name}");
+        }
+        assert!(holders(&Objects::of("defaultsOf=0.3.0")).contains(&"causeway-store-placer".into()));
+        let error = Objects::try_of(&["--set", "defaultsOf=0.3.0,store.users.revokedNodes={a}"]).err().unwrap();
+        assert!(error.to_string().contains("needs store.users.perNode=true"), "{error}");
+    });
+}

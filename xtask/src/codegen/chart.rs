@@ -52,7 +52,8 @@ fn schema(path: &str, value: &Value) -> Value {
             | ".cni.uninstall"
             | ".hostPort.enabled"
             | ".hubble.enabled"
-            | ".l7Proxy",
+            | ".l7Proxy"
+            | ".store.users.perNode",
             _,
         ) => {
             json!({"type": ["boolean", "null"]})

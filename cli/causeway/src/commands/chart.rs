@@ -5,6 +5,7 @@ mod coredns;
 mod missing_objects;
 mod mount;
 mod store;
+mod store_users;
 mod uninstall;
 mod wireguard;
 
@@ -36,6 +37,10 @@ pub(crate) enum Command {
     PlaceStore(store::Placer),
     /// Run the member of the store that a ConfigMap lists for this node
     ServeStore(store::Serve),
+    /// Keep a user of the store for each Node, and sign the certificates of the pods there
+    AdmitNodes(store_users::Keeper),
+    /// Get the certificate with which the pods of this node use the store
+    RequestCertificate(store_users::Request),
     /// Keep the users of the cluster's store, and its authentication enabled
     StoreUsers {
         /// Client file of the store
@@ -105,6 +110,8 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::Mount(mount) => mount.run()?,
         Command::PlaceStore(placer) => return placer.run().await,
         Command::ServeStore(serve) => return serve.run().await,
+        Command::AdmitNodes(keeper) => return keeper.run().await,
+        Command::RequestCertificate(request) => request.run().await?,
         Command::StoreUsers { store, pki_dir, log } => {
             let process = runtime::Process::start(&log, &[])?;
             process.tasks.spawn("store-users", bootstrap::keep_users(pki_dir, kvstore::load_config(&store)?).await?);

@@ -22,6 +22,12 @@ store.tls.method:
   default: cronJob
   change: a pod issues the store's certificates, so each rendering of the chart is the same. `helm upgrade` keeps the authorities
   undone: Helm issues the store's certificates, so each rendering without a cluster has new ones
+store.users.perNode:
+  since: 0.4.0
+  before: false
+  default: true
+  change: each node gets its own user in the store, and node:causeway goes. Only the nodes of members get the key of root
+  undone: all nodes share one user of the store, so revoked ones get in again, and the placer has the key of root
 
 cni.exclusive:
   since: 0.3.0

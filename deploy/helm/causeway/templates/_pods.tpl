@@ -44,6 +44,10 @@ resources: {{ last . | default (pick (first .).Values.initResources "requests") 
 {{/* Takes (list $ NAME VALUES). Processes read their options once, so a pod is replaced when they change. */}}
 {{- define "causeway.podMetadata" -}}
 {{- $ours := dict "k8s-app" (index . 1) "app.kubernetes.io/part-of" "causeway" -}}
+{{- /* The shared user of the store stays until all of its clients have this label. */ -}}
+{{- if and (include "causeway.hasUserPerNode" (first .)) (has (index . 1) (list "causeway" "causeway-operator" "clustermesh-apiserver")) }}
+  {{- $_ := set $ours "causeway/store-user" "node" }}
+{{- end -}}
 {{- $checksum := include (print (first .).Template.BasePath "/config.yaml") (first .) | sha256sum -}}
 labels: {{ merge $ours ((last .).podLabels | default dict) | toJson }}
 {{- /* The cluster autoscaler keeps the node of a pod in kube-system unless it is told otherwise. Other clusters may know the API server by its node. */}}

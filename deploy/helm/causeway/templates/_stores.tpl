@@ -71,11 +71,65 @@ key-file: /etc/causeway/store/tls.key
 {{- if and .Values.clustermesh.useAPIServer .Values.clustermesh.apiserver.kvstoremesh.enabled }}true{{ end }}
 {{- end }}
 
+{{/* Whether each node has its own user in our store. A store at a given address has no pod that reads the Nodes. */}}
+{{- define "causeway.hasUserPerNode" }}{{ if and .Values.store.users.perNode (include "causeway.storeAnnounces" .) }}true{{ end }}{{ end }}
+
+{{/* The rule by which a pod asks for its certificate. */}}
+{{- define "causeway.certificateRule" -}}
+- {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests], verbs: [create, get]}
+{{- end }}
+
+{{/* The init container that gets the certificate of the pod's node. Takes (list $ IS_AGENT). */}}
+{{- define "causeway.storeUserContainer" -}}
+{{- $root := first . -}}
+- name: store-user
+  {{- if last . }}
+  {{- include "causeway.image" $root | nindent 2 }}
+  securityContext: {allowPrivilegeEscalation: false, readOnlyRootFilesystem: true, capabilities: {drop: [ALL]}, seLinuxOptions: {type: spc_t, level: s0}}
+  {{- else }}
+  {{- include "causeway.unprivileged" $root | nindent 2 }}
+  {{- end }}
+  command: [causeway, chart, request-certificate, /etc/causeway/store, --client-dir=/etc/causeway/store-client]
+  env:
+    - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
+    {{- include "causeway.apiServerEnv" $root | nindent 4 }}
+  resources: {{ toJson $root.Values.initResources }}
+  volumeMounts:
+    - {name: store, mountPath: /etc/causeway/store}
+    - {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
+{{- end }}
+
 {{- define "causeway.storeMount" -}}
 - {name: store, mountPath: /etc/causeway/store, readOnly: true}
+{{- if include "causeway.hasUserPerNode" . }}
+- {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
+{{- end }}
+{{- end }}
+
+{{/* An agent keeps its certificate on the node, to start while the store is down. The authority tells whether it is still good. */}}
+{{- define "causeway.agentStoreVolume" -}}
+{{- if include "causeway.hasUserPerNode" . -}}
+- {name: store, hostPath: {path: /var/lib/causeway/store-user, type: DirectoryOrCreate}}
+- name: store-client
+  projected:
+    sources:
+      - configMap: {name: causeway-store-client}
+      - secret: {name: causeway-store-client-cert, items: [{key: ca.crt, path: ca.crt}]}
+{{- else }}
+{{- include "causeway.sharedStoreVolume" . }}
+{{- end }}
 {{- end }}
 
 {{- define "causeway.storeVolume" -}}
+{{- if include "causeway.hasUserPerNode" . -}}
+- {name: store, emptyDir: {}}
+- {name: store-client, configMap: {name: causeway-store-client}}
+{{- else }}
+{{- include "causeway.sharedStoreVolume" . }}
+{{- end }}
+{{- end }}
+
+{{- define "causeway.sharedStoreVolume" -}}
 - name: store
   projected:
     {{- /* 0400, which parsers of YAML 1.2 would take for a decimal number. */}}

@@ -39,6 +39,9 @@ spec:
           securityContext: {capabilities: {drop: [ALL], add: [DAC_OVERRIDE]}, seLinuxOptions: {type: spc_t, level: s0}}
           volumeMounts: [{name: cni-bin, mountPath: /host/cni-bin}{{ if $debian }}, {name: usr-lib, mountPath: /host/usr-lib}{{ end }}]
       {{- end }}
+      {{- if include "causeway.hasUserPerNode" . }}
+        {{- include "causeway.storeUserContainer" (list . true) | nindent 8 }}
+      {{- end }}
       containers:
         - name: agent
           {{- include "causeway.image" . | nindent 10 }}
@@ -123,7 +126,7 @@ spec:
         {{- with $ipsec }}
         - {name: ipsec, secret: {secretName: {{ quote .secretName }}, defaultMode: 256}}
         {{- end }}
-        {{- include "causeway.storeVolume" . | nindent 8 }}
+        {{- include "causeway.agentStoreVolume" . | nindent 8 }}
         {{- include "causeway.meshVolumes" (list . "reader") | nindent 8 }}
         {{- include "causeway.items" $ofHubble.volumes | nindent 8 }}
         {{- include "causeway.items" .Values.extraVolumes | nindent 8 }}

@@ -22,6 +22,11 @@
 {{- $roles := ternary (list . "server" "mirror") (list . "server") $server.kvstoremesh.enabled }}
 {{ include "causeway.serviceAccount" (dict "root" . "name" "clustermesh-apiserver") }}
 ---
+{{- if include "causeway.hasUserPerNode" . }}
+{{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "clustermesh-apiserver") }}
+rules: {{- include "causeway.certificateRule" . | nindent 2 }}
+---
+{{- end }}
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "clustermesh-apiserver") }}
 rules: {{- include "causeway.meshRules" $roles | nindent 2 }}
 ---
@@ -70,6 +75,10 @@ spec:
       {{- include "causeway.nonRoot" . | nindent 6 }}
       # Of Kubernetes it reads only what it has mounted anyway.
       serviceAccountName: clustermesh-apiserver
+      {{- if include "causeway.hasUserPerNode" . }}
+      initContainers:
+        {{- include "causeway.storeUserContainer" (list . false) | nindent 8 }}
+      {{- end }}
       containers:
         - name: apiserver
           {{- include "causeway.unprivileged" . | nindent 10 }}

@@ -13,6 +13,10 @@ spec:
       {{- include "causeway.scheduling" (list . $operator "system-cluster-critical") | nindent 6 }}
       {{- include "causeway.nonRoot" . | nindent 6 }}
       serviceAccountName: causeway-operator
+      {{- if include "causeway.hasUserPerNode" . }}
+      initContainers:
+        {{- include "causeway.storeUserContainer" (list . false) | nindent 8 }}
+      {{- end }}
       containers:
         - name: operator
           {{- include "causeway.unprivileged" . | nindent 10 }}

@@ -7,6 +7,9 @@
 - {apiGroups: [cilium.io], resources: [ciliumnetworkpolicies, ciliumclusterwidenetworkpolicies, ciliumlocalredirectpolicies], verbs: [list, watch]}
 - {apiGroups: [multicluster.x-k8s.io], resources: [serviceimports], verbs: [list, watch]}
 - {apiGroups: [""], resources: [events], verbs: [create]}
+{{- if include "causeway.hasUserPerNode" . }}
+{{ include "causeway.certificateRule" . }}
+{{- end }}
 {{- if include "causeway.usesEnvoyConfigs" . }}
 - {apiGroups: [cilium.io], resources: [ciliumenvoyconfigs, ciliumclusterwideenvoyconfigs], verbs: [list, watch]}
 {{- end }}

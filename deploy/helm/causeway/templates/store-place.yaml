@@ -54,10 +54,22 @@ metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | ni
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store" "annotations" $kept) }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store") }}
-rules: [{apiGroups: [""], resources: [nodes], verbs: [get]}]
+{{- $perNode := include "causeway.hasUserPerNode" . }}
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [get{{ if $perNode }}, list, watch{{ end }}]}
+  {{- if $perNode }}
+  - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests], verbs: [list, watch]}
+  - {apiGroups: [certificates.k8s.io], resources: [certificatesigningrequests/approval, certificatesigningrequests/status], verbs: [patch]}
+  - {apiGroups: [certificates.k8s.io], resources: [signers], resourceNames: [causeway.internal/store], verbs: [approve, sign]}
+  {{- end }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store") }}
-rules: [{apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}]
+rules:
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}
+  {{- if $perNode }}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-users], verbs: [get]}
+  - {apiGroups: [""], resources: [pods], verbs: [list, watch]}
+  {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget
@@ -70,7 +82,11 @@ spec:
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store-placer") }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store-placer") }}
-rules: [{apiGroups: [""], resources: [nodes], verbs: [list, patch]}]
+rules:
+  - {apiGroups: [""], resources: [nodes], verbs: [list, patch]}
+  {{- if $perNode }}
+  {{- include "causeway.certificateRule" . | nindent 2 }}
+  {{- end }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store-placer") }}
 rules:
@@ -91,7 +107,7 @@ spec:
       labels: {k8s-app: causeway-store-placer, app.kubernetes.io/part-of: causeway}
       annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "true"}
     spec:
-      {{- /* It has the key of the store's root, which belongs on the nodes of members. But it must run before there are any. */}}
+      {{- /* It chooses the members, so it belongs on their nodes. But it must run before there are any. */}}
       {{- $preferred := list }}
       {{- range $label, $weight := dict "causeway/store" 100 "node-role.kubernetes.io/control-plane" 50 }}
         {{- $preferred = append $preferred (dict "weight" $weight "preference" (dict "matchExpressions" (list (dict "key" $label "operator" "Exists")))) }}
@@ -106,6 +122,9 @@ spec:
           command: [causeway, chart, place-store, {{ quote .Release.Namespace }}, causeway-store-address]
           args:
             - --peer-port={{ .Values.store.peerPort }}
+            {{- if $perNode }}
+            - --client-dir=/etc/causeway/store-client
+            {{- end }}
             {{- with .Values.store.nodeName }}
             - --members=1
             - {{ print "--only-node=" . | quote }}
@@ -117,10 +136,17 @@ spec:
             {{- end }}
           env: {{- include "causeway.apiServerEnv" . | nindent 12 }}
           resources: {{ toJson .Values.operator.resources }}
+      {{- if $perNode }}
+          volumeMounts:
+            - {name: store, mountPath: /etc/causeway/store}
+            - {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
+      volumes: {{- include "causeway.storeVolume" . | nindent 8 }}
+      {{- else }}
           volumeMounts: [{name: root, mountPath: /etc/causeway/store, readOnly: true}]
       volumes:
         - name: root
           projected:
             defaultMode: 256
             sources: [configMap: {name: causeway-store-client}, secret: {name: causeway-store-root-cert}]
+      {{- end }}
 {{- end }}

@@ -1,4 +1,8 @@
 {{- include "causeway.complete" . }}
+{{- $perNode := include "causeway.hasUserPerNode" . }}
+{{- if and .Values.store.users.revokedNodes (not $perNode) }}
+  {{- fail "store.users.revokedNodes needs store.users.perNode=true, and neither etcd.enabled nor store.address: otherwise all nodes share one certificate" }}
+{{- end }}
 {{- if not .Values.etcd.enabled }}
 {{- $store := .Values.store }}
 {{- $announces := include "causeway.storeAnnounces" . }}
@@ -9,6 +13,9 @@ metadata: {{- include "causeway.metadata" (list . "causeway-store-users") | nind
 data:
   # The user node:causeway, which may read and write the cluster's keys, and nothing else.
   hosts: causeway
+  {{- if $perNode }}
+  revoked: {{ join " " $store.users.revokedNodes | quote }}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -98,15 +105,29 @@ spec:
             {{- end }}
         - name: users
           {{- include "causeway.unprivileged" . | nindent 10 }}
+          {{- if $perNode }}
+          command: [causeway, chart, admit-nodes, {{ quote .Release.Namespace }}, causeway-store-users]
+          args: [--store=/etc/causeway/store/client.yaml, --authority-dir=/etc/causeway/authority]
+          {{- else }}
           command: [causeway, chart, store-users, --store=/etc/causeway/store/client.yaml, --pki-dir=/etc/causeway/store]
+          {{- end }}
           env:
+            {{- if $perNode }}
+            {{- include "causeway.apiServerEnv" . | nindent 12 }}
+            {{- end }}
             # `causeway kvstore` in this container is the user root.
             - {name: CAUSEWAY_KVSTORE_OPT, value: etcd.config=/etc/causeway/store/client.yaml}
           {{- include "causeway.helperResources" (list . $store.users.resources) | nindent 10 }}
           volumeMounts:
             - {name: root, mountPath: /etc/causeway/store, readOnly: true}
             - {name: announced, mountPath: /etc/causeway/announced, readOnly: true}
+            {{- if $perNode }}
+            - {name: authority, mountPath: /etc/causeway/authority, readOnly: true}
+            {{- end }}
       volumes:
+        {{- if $perNode }}
+        - {name: authority, secret: {secretName: causeway-store-ca, defaultMode: 256}}
+        {{- end }}
         - {name: announced, emptyDir: {}}
         - {name: data, hostPath: {path: /var/lib/causeway-store, type: DirectoryOrCreate}}
         - {name: server, secret: {secretName: causeway-store-server-cert, defaultMode: 256}}

@@ -1,4 +1,4 @@
-//! Computes the changes that make the store's users match `pki/hosts`.
+//! Computes the changes that make the store's users match a list.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,8 +6,10 @@ use std::fmt;
 use kvstore::Range;
 use wire::access::{self, Grant};
 
-use super::{ROOT, user};
-use crate::hosts::Hosts;
+use super::{ROOT, Users};
+
+/// The key that is read to see whether a member has caught up.
+pub(super) const HEALTH: &str = "health";
 
 /// Users and roles that exist in the store.
 #[derive(Debug, Default)]
@@ -18,6 +20,8 @@ pub(super) struct Found {
     pub(super) granted: Option<Vec<Range>>,
     /// What that role may read, with or without writing it.
     pub(super) readable: Vec<Range>,
+    /// Whether the role that may change members exists, and may read [`HEALTH`].
+    pub(super) has_members_role: bool,
     /// Users with their roles.
     pub(super) users: BTreeMap<String, Vec<String>>,
 }
@@ -25,6 +29,7 @@ pub(super) struct Found {
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Change {
     AddRole,
+    AddMembersRole,
     Grant(Range),
     GrantRead(Range),
     AddUser(String),
@@ -34,7 +39,7 @@ pub(super) enum Change {
 }
 
 /// The ordered changes. Authentication is enabled only after every admitted host has its user.
-pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
+pub(super) fn changes(found: &Found, users: &Users) -> Vec<Change> {
     let mut changes = Vec::new();
     if found.granted.is_none() {
         changes.push(Change::AddRole);
@@ -42,7 +47,10 @@ pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
     let granted = found.granted.as_deref().unwrap_or_default();
     changes.extend(ranges(access::host()).filter(|range| !granted.contains(range)).map(Change::Grant));
     changes.extend(ranges(access::host_reads()).filter(|range| !found.readable.contains(range)).map(Change::GrantRead));
-    let admitted = hosts.those(true).map(|host| (user(host), access::HOST));
+    if users.has_role(access::MEMBERS) && !found.has_members_role {
+        changes.push(Change::AddMembersRole);
+    }
+    let admitted = users.admitted.iter().map(|(user, role)| (user.clone(), *role));
     for (user, role) in std::iter::once((ROOT.to_owned(), ROOT)).chain(admitted) {
         let roles = found.users.get(&user);
         if roles.is_none() {
@@ -52,7 +60,7 @@ pub(super) fn changes(found: &Found, hosts: &Hosts) -> Vec<Change> {
             changes.push(Change::GiveRole(user, role));
         }
     }
-    let gone = hosts.those(false).map(user).filter(|user| found.users.contains_key(user));
+    let gone = found.users.keys().filter(|user| users.must_go(user)).cloned();
     changes.extend(gone.map(Change::RemoveUser));
     if !found.asks {
         changes.push(Change::AskEverybody);
@@ -73,6 +81,7 @@ impl fmt::Display for Change {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::AddRole => write!(f, "role {} is added", access::HOST),
+            Self::AddMembersRole => write!(f, "role {} is added", access::MEMBERS),
             Self::Grant(range) => {
                 write!(f, "role {} may use keys below {}", access::HOST, String::from_utf8_lossy(&range.key))
             }
@@ -90,15 +99,18 @@ impl fmt::Display for Change {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::ChartUser;
+    use crate::hosts::Hosts;
 
-    fn hosts(text: &str) -> Hosts {
-        Hosts::parse(text).unwrap()
+    fn hosts(text: &str) -> Users {
+        Users::of_hosts(&Hosts::parse(text).unwrap())
     }
 
     /// Does to the answer of a store what the change does to the store.
     fn apply_change(found: &mut Found, change: Change) {
         match change {
             Change::AddRole => found.granted = Some(Vec::new()),
+            Change::AddMembersRole => found.has_members_role = true,
             Change::Grant(range) => found.granted.as_mut().expect("the role is there").push(range),
             Change::GrantRead(range) => found.readable.push(range),
             Change::AddUser(name) => assert!(found.users.insert(name, Vec::new()).is_none()),
@@ -108,7 +120,7 @@ mod tests {
         }
     }
 
-    fn said(found: &Found, hosts: &Hosts) -> Vec<String> {
+    fn said(found: &Found, hosts: &Users) -> Vec<String> {
         changes(found, hosts).iter().map(ToString::to_string).collect()
     }
 
@@ -156,5 +168,18 @@ mod tests {
         found.users.insert("backup".to_owned(), vec!["root".to_owned()]);
         found.granted.as_mut().unwrap().push(Range::prefix("lab/"));
         assert_eq!(said(&found, &hosts("a1\na2 revoked")), ["node:a2 is removed"]);
+    }
+
+    #[test]
+    fn the_shared_user_and_those_of_former_nodes_go() {
+        let [one, two] = ["one", "two"].map(|name| name.parse::<model::NodeName>().unwrap());
+        let before =
+            [ChartUser::Shared, ChartUser::Node(one.clone()), ChartUser::Node(two.clone()), ChartUser::Placer(two)];
+        let mut found = Found::default();
+        changes(&found, &Users::of_chart(before)).into_iter().for_each(|change| apply_change(&mut found, change));
+        assert_eq!(found.users["k8s-placer:two"], ["causeway:members"]);
+        found.users.insert("backup".to_owned(), vec!["root".to_owned()]);
+        let expected = ["k8s-node:two is removed", "k8s-placer:two is removed", "node:causeway is removed"];
+        assert_eq!(said(&found, &Users::of_chart([ChartUser::Node(one)])), expected);
     }
 }

@@ -5,11 +5,17 @@ use etcd_client::{Client, Permission, PermissionType, UserAddOptions};
 use kvstore::{AuthStatus, Range};
 use wire::access;
 
-use super::plan::{Change, Found};
+use super::plan::{Change, Found, HEALTH};
 
 pub(super) async fn read_users(store: &mut Client, status: AuthStatus) -> Result<Found> {
     let mut found = Found { asks: status.enabled, ..Found::default() };
-    if store.role_list().await.context("list the store's roles")?.roles().iter().any(|role| role == access::HOST) {
+    let roles = role_names(store).await?;
+    if roles.iter().any(|role| role == access::MEMBERS) {
+        let role =
+            store.role_get(access::MEMBERS).await.with_context(|| format!("ask for role {}", access::MEMBERS))?;
+        found.has_members_role = role.permissions().iter().any(|permission| permission.key() == HEALTH.as_bytes());
+    }
+    if roles.iter().any(|role| role == access::HOST) {
         let role = store.role_get(access::HOST).await.with_context(|| format!("ask for role {}", access::HOST))?;
         let of_types = |types: &[PermissionType]| {
             let is_one = |permission: &&Permission| types.iter().any(|it| *it as i32 == permission.get_type());
@@ -25,6 +31,10 @@ pub(super) async fn read_users(store: &mut Client, status: AuthStatus) -> Result
     Ok(found)
 }
 
+async fn role_names(store: &mut Client) -> Result<Vec<String>> {
+    Ok(store.role_list().await.context("list the store's roles")?.roles().to_vec())
+}
+
 fn range(permission: &Permission) -> Range {
     let end = permission.range_end();
     Range { end: (!end.is_empty()).then(|| end.to_vec().into()), ..Range::key(permission.key().to_vec()) }
@@ -34,6 +44,12 @@ pub(super) async fn apply_change(store: &mut Client, change: &Change) -> Result<
     match change {
         Change::AddRole => {
             store.role_add(access::HOST).await?;
+        }
+        Change::AddMembersRole => {
+            if !role_names(store).await?.iter().any(|role| role == access::MEMBERS) {
+                store.role_add(access::MEMBERS).await?;
+            }
+            store.role_grant_permission(access::MEMBERS, Permission::read(HEALTH)).await?;
         }
         Change::Grant(range) | Change::GrantRead(range) => {
             let is_read = matches!(change, Change::GrantRead(_));

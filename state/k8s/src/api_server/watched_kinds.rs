@@ -173,8 +173,15 @@ impl WatchedKind {
         Self::built_in("Node", &["v1"], "nodes")
     }
 
+    /// The CertificateSigningRequests for one signer.
+    pub fn signing_requests(signer: &str) -> Self {
+        let all =
+            Self::built_in("CertificateSigningRequest", &["certificates.k8s.io/v1"], "certificatesigningrequests");
+        Self { fields: Some(format!("spec.signerName={signer}")), ..all }
+    }
+
     /// The Pods of a namespace that match a label selector.
-    pub(crate) fn pods_of(namespace: &str, labels: &str) -> Self {
+    pub fn pods_of(namespace: &str, labels: &str) -> Self {
         let (namespace, labels) = (Some(namespace.to_owned()), Some(labels.to_owned()));
         Self { namespace, labels, ..Self::built_in("Pod", &["v1"], "pods") }
     }

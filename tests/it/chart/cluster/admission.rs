@@ -58,7 +58,7 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
         ("causeway", "own", status(annotation), false),
         ("causeway", "other", status(json!({"metadata": {"labels": {"zone": "b"}}})), false),
     ] {
-        let line = format!("{command} --kubeconfig={}", as_pod(cluster, account, node)?);
+        let line = format!("{command} --kubeconfig={}", cluster.as_pod(account, node, &json!({}))?);
         wait_until(&format!("`{line}` is allowed: {is_allowed}"), WITHIN, || {
             let said = kubectl(&line).unwrap_or_else(|error| format!("{error:#}"));
             ensure!(said.contains("may only") != is_allowed && (!is_allowed || !said.contains("Forbidden")), "{said}");
@@ -67,16 +67,6 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
     }
     kubectl("delete clusterrole,clusterrolebinding reader")?;
     cluster.api.delete("/apis/cilium.io/v2/ciliumnodes/other")?;
+    cluster.api.delete(&format!("{CORE}/pods"))?;
     cluster.api.delete(&format!("{NODES}/other"))
-}
-
-/// Writes a kubeconfig for a pod of this account and node, and returns its path.
-fn as_pod(cluster: &Cluster, account: &str, node: &str) -> Result<String> {
-    let mut kubeconfig: Value = serde_json::from_str(&std::fs::read_to_string(cluster.api.kubeconfig("admin"))?)?;
-    let user = &mut kubeconfig["users"][0]["user"];
-    user["as"] = format!("system:serviceaccount:kube-system:{account}").into();
-    user["as-user-extra"] = json!({"authentication.kubernetes.io/node-name": [node]});
-    let path = cluster.api.kubeconfig("pod");
-    std::fs::write(&path, kubeconfig.to_string())?;
-    Ok(path)
 }

@@ -1,6 +1,7 @@
 //! The chart's store finds nodes for its members, replaces those that are lost, and its clients find them.
 
 pub(super) mod pod;
+mod users;
 
 use std::time::Duration;
 
@@ -50,8 +51,8 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
     let result = (|| {
         cluster.install(FIRST_PORT)?;
         b.write_as_a_pinned_store()?;
-        let mut placer = c.start("causeway-store-placer")?;
-        let mut pods = machines.iter().map(|it| it.start("causeway-store").map(Some)).collect::<Result<Vec<_>>>()?;
+        let mut placer = c.start_placer()?;
+        let mut pods = machines.iter().map(|it| it.start_store().map(Some)).collect::<Result<Vec<_>>>()?;
         has_voters(cluster, &[b])?;
 
         // Until a cloud controller has run, a Node may have none of its machine's addresses.
@@ -61,7 +62,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
 
         pods[1] = None;
         std::fs::remove_dir_all(b.data())?;
-        pods[1] = Some(b.start("causeway-store")?);
+        pods[1] = Some(b.start_store()?);
         wait_until("the founder's empty disk gets another member", SETTLE, || {
             ensure!(members(cluster)?[b.name]["id"] != first[b.name]["id"]);
             Ok(())
@@ -91,7 +92,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         // These two have the data of a majority of the old cluster.
         for (pod, machine) in pods.iter_mut().zip([a, b]) {
             cluster.node(machine.name, &machine.address.to_string())?;
-            *pod = Some(machine.start("causeway-store")?);
+            *pod = Some(machine.start_store()?);
         }
         has_voters(cluster, &[a, b, c])?;
         ensure!([a, b].iter().all(|it| it.data().with_extension("before-move").exists()), "old data was used");
@@ -101,7 +102,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         for machine in [c, a] {
             drop(placer);
             install(&format!("store.nodeName={}", machine.name))?;
-            placer = c.start("causeway-store-placer")?;
+            placer = c.start_placer()?;
             has_voters(cluster, &[machine])?;
         }
         ensure!(can_be_pinned(cluster, a)? && !can_be_pinned(cluster, b)?, "only the first has the data");
@@ -122,15 +123,15 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         };
         cordon(true)?;
         install(&format!("store.nodeName={}", b.name))?;
-        placer = c.start("causeway-store-placer")?;
+        placer = c.start_placer()?;
         wait_until("the new member's node is labelled", SETTLE, || {
             ensure!(cluster.api.get(&format!("{NODES}/{}", b.name))?["metadata"]["labels"]["causeway/store"] == "true");
             Ok(())
         })?;
         drop(placer);
         empty_the_record(cluster)?;
-        placer = c.start("causeway-store-placer")?;
-        pods[1] = Some(b.start("causeway-store")?);
+        placer = c.start_placer()?;
+        pods[1] = Some(b.start_store()?);
         has_voters(cluster, &[b])?;
 
         // The store grows again, at the default port.
@@ -138,8 +139,8 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         cordon(false)?;
         cluster.install("store.nodeName=")?;
         pods.clear();
-        let _pods = machines.iter().map(|it| it.start("causeway-store")).collect::<Result<Vec<_>>>()?;
-        let _placer = c.start("causeway-store-placer")?;
+        let _pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
+        let _placer = c.start_placer()?;
         has_voters(cluster, &[a, b, c])?;
         ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
         ensure!(!takes(cluster, FIRST_PORT)?, "the first new pod would not find the others");
@@ -152,7 +153,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         replace("--peer-port=12380", "--peer-port=12390")?;
         ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
         replace("--peer-port=12390", "--peer-port=12380")?;
-        Ok(())
+        users::each_node_has_its_own(cluster, [a, b, c]).context("users")
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
 }

@@ -88,9 +88,19 @@ impl KubeApiServer {
 
     /// Writes the [kubeconfig](Self::kubeconfig) of a service account in kube-system.
     pub fn log_in(&self, account: &str) -> Result<()> {
+        self.write_kubeconfig(account, &self.token_of(account, &Value::Null)?)
+    }
+
+    /// The same with the token that a kubelet would give this pod. The kubeconfig file has the pod's name.
+    pub fn log_in_pod(&self, account: &str, pod: &str) -> Result<()> {
+        self.write_kubeconfig(pod, &self.token_of(account, &json!({"apiVersion": "v1", "kind": "Pod", "name": pod}))?)
+    }
+
+    fn token_of(&self, account: &str, object: &Value) -> Result<String> {
         let path = format!("/api/v1/namespaces/kube-system/serviceaccounts/{account}/token");
-        let answer = self.request("POST", &path, Some("spec: {expirationSeconds: 86400}"))?;
-        self.write_kubeconfig(account, answer["status"]["token"].as_str().context("the answer has a token")?)
+        let request = json!({"spec": {"expirationSeconds": 86_400, "boundObjectRef": object}});
+        let answer = self.request("POST", &path, Some(&request.to_string()))?;
+        Ok(answer["status"]["token"].as_str().context("the answer has a token")?.to_owned())
     }
 
     /// The path of the kubeconfig file of `admin`, or of a service account.

@@ -5,7 +5,11 @@
 {{- $root := first . -}}
 {{- /* What keeps operators apart would keep this pod off their nodes. */}}
 {{- $placement := pick $root.Values.operator "priorityClassName" "nodeSelector" "tolerations" }}
-{{- $_ := set $placement "affinity" (omit ($root.Values.operator.affinity | default dict) "podAntiAffinity") -}}
+{{- $_ := set $placement "affinity" (omit ($root.Values.operator.affinity | default dict) "podAntiAffinity") }}
+{{- /* It reads the keys of the store's root and authority, which only the nodes of members may have. */}}
+{{- if and (include "causeway.hasUserPerNode" $root) (eq $root.Values.store.tls.method "cronJob") }}
+  {{- $placement = dict "priorityClassName" $placement.priorityClassName "nodeSelector" (dict "causeway/store" "true") "tolerations" (list (dict "operator" "Exists")) }}
+{{- end -}}
 {{ include "causeway.scheduling" (list $root $placement "system-cluster-critical") }}
 {{ include "causeway.nonRoot" $root }}
 serviceAccountName: causeway-certificates

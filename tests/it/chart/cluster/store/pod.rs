@@ -1,4 +1,4 @@
-//! Runs the first container of the store's pods without a kubelet: in a node's network namespace, with its files in a folder.
+//! Runs the containers of the store's pods without a kubelet: in a node's network namespace, with its files in a folder.
 
 use std::fs;
 use std::net::Ipv4Addr;
@@ -16,8 +16,15 @@ use testbed::Binaries;
 
 use super::{CORE, Cluster};
 
-const SECRETS: [(&str, &str); 4] =
-    [("server", "server"), ("store", "root"), ("peer-server", "peer-server"), ("peer-client", "peer-client")];
+const STORE: &str = "causeway-store";
+const PLACER: &str = "causeway-store-placer";
+const SECRETS: [(&str, &str); 5] = [
+    ("server", "server-cert"),
+    ("store", "root-cert"),
+    ("authority", "ca"),
+    ("peer-server", "peer-server-cert"),
+    ("peer-client", "peer-client-cert"),
+];
 
 pub(super) struct Machine<'a> {
     pub(super) name: &'a str,
@@ -34,15 +41,7 @@ impl<'a> Machine<'a> {
     pub(super) fn new(cluster: &'a Cluster, folder: &Path, place: (&'a str, &'a String, Ipv4Addr)) -> Result<Self> {
         let (name, netns, address) = place;
         let machine = Self { name, netns, address, cluster, home: folder.join(name) };
-        for (mount, secret) in SECRETS {
-            fs::create_dir_all(machine.home.join(mount))?;
-            let secret = cluster.api.get(&format!("{CORE}/secrets/causeway-store-{secret}-cert"))?;
-            for (file, text) in secret["data"].as_object().context("a Secret has data")? {
-                let path = machine.home.join(mount).join(file);
-                fs::write(&path, BASE64_STANDARD.decode(text.as_str().unwrap_or_default())?)?;
-                fs::set_permissions(path, fs::Permissions::from_mode(0o400))?;
-            }
-        }
+        SECRETS.into_iter().try_for_each(|(name, secret)| machine.mount(name, secret))?;
         let client = cluster.api.get(&format!("{CORE}/configmaps/causeway-store-client"))?;
         let client = machine.moved(client["data"]["client.yaml"].as_str().context("clients have a file")?);
         fs::write(machine.home.join("store/client.yaml"), client)?;
@@ -66,28 +65,84 @@ impl<'a> Machine<'a> {
         testbed::run(self.netns, &["sh", "-c", &script]).map(drop)
     }
 
-    /// Starts a new pod of a Deployment.
-    pub(super) fn start(&self, deployment: &str) -> Result<Pod> {
-        let container = self.cluster.container(deployment, 0)?;
+    /// Starts a new pod of the store.
+    pub(super) fn start_store(&self) -> Result<[Pod; 2]> {
+        fs::write(self.home.join("announced/store.address"), "")?;
+        let start = |container| self.spawn(&self.cluster.api.kubeconfig(STORE), (STORE, container), &[]);
+        Ok([start(0)?, start(1)?])
+    }
+
+    /// Starts a new pod of the placer, which has no certificate yet.
+    pub(super) fn start_placer(&self) -> Result<Pod> {
+        self.make_client("placer")?;
+        let kubeconfig = self.cluster.as_pod(PLACER, self.name, &json!({"k8s-app": PLACER}))?;
+        let client = format!("--store={}/placer/client.yaml", self.home.display());
+        self.spawn(&kubeconfig, (PLACER, 0), &[&client])
+    }
+
+    fn spawn(&self, kubeconfig: &str, (deployment, container): (&str, usize), more: &[&str]) -> Result<Pod> {
+        let container = self.cluster.container(deployment, container)?;
         let [command, args]: [Vec<String>; 2] =
             serde_json::from_value(json!([container["command"], container["args"]]))?;
         let log = fs::File::options().create(true).append(true).open(self.home.join(format!("{deployment}.log")))?;
         let mut pod = Command::new("nsenter");
         pod.arg(format!("--net=/run/netns/{}", self.netns)).arg(Binaries::beside_us()?.causeway).args(&command[1..]);
-        pod.arg(format!("--k8s-kubeconfig-path={}", self.cluster.api.kubeconfig(deployment)));
-        pod.args(args.iter().map(|word| self.moved(word))).env("K8S_NODE_NAME", self.name);
-        if deployment.ends_with("placer") {
-            pod.arg("--store").arg(self.home.join("store/client.yaml"));
-        } else {
-            fs::write(self.home.join("announced/store.address"), "")?;
-        }
+        pod.arg(format!("--k8s-kubeconfig-path={kubeconfig}")).args(more);
+        pod.args(args.iter().map(|word| self.moved(&word.replace("/store-client", "/placer-client"))));
+        pod.env("K8S_NODE_NAME", self.name);
         Ok(Pod(pod.stdout(log.try_clone()?).stderr(log).process_group(0).spawn()?))
+    }
+
+    /// Makes the volumes of a pod that uses the store: the empty folder `name`, and `name`-client with the client file.
+    pub(super) fn make_client(&self, name: &str) -> Result<()> {
+        let (own, given) = (self.home.join(name), self.home.join(format!("{name}-client")));
+        if own.exists() {
+            fs::remove_dir_all(&own)?;
+        }
+        [&own, &given].into_iter().try_for_each(fs::create_dir_all)?;
+        let client = fs::read_to_string(self.home.join("store/client.yaml"))?;
+        Ok(fs::write(given.join("client.yaml"), client.replace("/store/", &format!("/{name}/")))?)
+    }
+
+    pub(super) fn link_client_file(&self, name: &str) -> Result<()> {
+        Ok(std::os::unix::fs::symlink(
+            format!("../{name}-client/client.yaml"),
+            self.home.join(name).join("client.yaml"),
+        )?)
+    }
+
+    /// Fills that folder from a Secret.
+    pub(super) fn mount(&self, name: &str, secret: &str) -> Result<()> {
+        fs::create_dir_all(self.home.join(name))?;
+        let secret = self.cluster.api.get(&format!("{CORE}/secrets/causeway-store-{secret}"))?;
+        for (file, text) in secret["data"].as_object().context("a Secret has data")? {
+            let path = self.home.join(name).join(file);
+            fs::write(&path, BASE64_STANDARD.decode(text.as_str().unwrap_or_default())?)?;
+            fs::set_permissions(path, fs::Permissions::from_mode(0o400))?;
+        }
+        Ok(())
+    }
+
+    /// Runs the init container of a pod whose volumes [`Self::make_client`] has made.
+    pub(super) fn request_certificate(&self, name: &str, node: &str, kubeconfig: &str) -> Result<String> {
+        let (causeway, folder) = (Binaries::beside_us()?.causeway, self.home.join(name));
+        let line = format!(
+            "timeout 30 {} chart request-certificate {1} --client-dir={1}-client --node-name={node} --k8s-kubeconfig-path={kubeconfig}",
+            causeway.display(),
+            folder.display()
+        );
+        testbed::run(self.netns, &Vec::from_iter(line.split(' ')))
     }
 
     /// Asks this machine's member, as the pod's second container does.
     pub(super) fn kvstore(&self, command: &str) -> Result<String> {
+        self.kvstore_as("store", command)
+    }
+
+    /// The same with the client file in another folder.
+    pub(super) fn kvstore_as(&self, name: &str, command: &str) -> Result<String> {
         let causeway = Binaries::beside_us()?.causeway.display().to_string();
-        let client = format!("--kvstore-opt=etcd.config={}/store/client.yaml", self.home.display());
+        let client = format!("--kvstore-opt=etcd.config={}/{name}/client.yaml", self.home.display());
         testbed::run(
             self.netns,
             &[&causeway, "kvstore", &client].into_iter().chain(command.split(' ')).collect::<Vec<_>>(),

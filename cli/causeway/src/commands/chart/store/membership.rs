@@ -21,22 +21,22 @@ fn port_of(url: &str) -> Option<u16> {
     url.rsplit_once(':')?.1.parse().ok()
 }
 
-/// Removes, adds and promotes members, and notes in `members` what they are now. `root` is the client file of the user root.
+/// Removes, adds and promotes members, and notes in `members` what they are now. `client` is the file of a user who may do that.
 pub(super) async fn update(
-    root: &EtcdConfig,
+    client: &EtcdConfig,
     peer_port: u16,
     promotion: Promotion,
     members: &mut Members,
 ) -> Result<()> {
-    tokio::time::timeout(TIMEOUT, change(root, peer_port, promotion, members))
+    tokio::time::timeout(TIMEOUT, change(client, peer_port, promotion, members))
         .await
         .context("the store does not answer")?
 }
 
-async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members: &mut Members) -> Result<()> {
+async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, members: &mut Members) -> Result<()> {
     let addresses: Vec<_> = members.values().filter_map(Member::serving_address).collect();
     ensure!(!addresses.is_empty(), "no member runs yet");
-    let mut store = kvstore::etcd_client(&at(root, addresses)).await?;
+    let mut store = kvstore::etcd_client(&at(client, addresses)).await?;
     // After a linearizable read this member's list is current.
     store.get("health", Some(GetOptions::new().with_count_only())).await.context("read from the store")?;
     let list = store.member_list().await.context("list the members")?;
@@ -63,7 +63,7 @@ async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members
         tracing::info!(node, "added a member to the store");
     }
     let reach = |learner: &etcd_client::Member| {
-        at(root, members.values().filter(|it| it.id == Some(learner.id())).filter_map(|it| it.address).collect())
+        at(client, members.values().filter(|it| it.id == Some(learner.id())).filter_map(|it| it.address).collect())
     };
     // What was added above must be recorded in any case.
     if let Err(error) = bootstrap::promote_learners(&mut store, promotion, reach).await {
@@ -82,10 +82,10 @@ async fn change(root: &EtcdConfig, peer_port: u16, promotion: Promotion, members
 }
 
 /// The client file, for the members at these addresses.
-fn at(root: &EtcdConfig, ips: Vec<IpAddr>) -> EtcdConfig {
-    let alias = root.endpoints.first().and_then(|endpoint| match Address::of(endpoint) {
+fn at(client: &EtcdConfig, ips: Vec<IpAddr>) -> EtcdConfig {
+    let alias = client.endpoints.first().and_then(|endpoint| match Address::of(endpoint) {
         Address::Tcp { host, .. } => Some(HostAlias { hostname: host, ips }),
         Address::Unix(_) => None,
     });
-    EtcdConfig { address_file: None, cilium_host_aliases: alias.into_iter().collect(), ..root.clone() }
+    EtcdConfig { address_file: None, cilium_host_aliases: alias.into_iter().collect(), ..client.clone() }
 }

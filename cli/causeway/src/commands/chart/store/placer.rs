@@ -7,18 +7,21 @@ use std::time::{Duration, Instant};
 use anyhow::{Context, Result, bail};
 use k8s::Connection;
 use serde_json::Value;
+use tokio::sync::oneshot;
 
 use super::membership;
 use super::node::{CONTROL_PLANE, LABEL, Node, Nodes, Selector};
 use super::plan::Plan;
 use super::record::{Members, Record, Role};
 use super::workload::Workload;
-use crate::commands::chart::Object;
+use crate::commands::chart::{Object, store_users};
 
 /// The time between two looks.
 const EVERY: Duration = Duration::from_secs(1);
 /// How long the only member may be silent on a node that it must leave. Kubernetes waits as long for the pods of a silent node.
 const PATIENCE: Duration = Duration::from_secs(300);
+/// How long a new placer waits for its certificate, if there are members that could sign it.
+const FOR_CERTIFICATE: Duration = Duration::from_secs(10);
 /// Workers that are considered for a member.
 const CANDIDATES: usize = 100;
 
@@ -31,9 +34,12 @@ pub(crate) struct Placer {
     /// Largest number of members
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..=5))]
     members: u8,
-    /// Client file of the store, for its user root
+    /// Client file of the store, for a user who may change its members
     #[arg(long, value_name = "FILE", default_value = "/etc/causeway/store/client.yaml")]
     store: PathBuf,
+    /// Request that user's certificate, and write it beside --store, which becomes a link to the client.yaml in this directory
+    #[arg(long, value_name = "DIR", conflicts_with = "once")]
+    client_dir: Option<PathBuf>,
     /// Port on which members reach each other
     #[arg(long, default_value_t = 12380)]
     peer_port: u16,
@@ -60,7 +66,16 @@ impl Placer {
         if self.once {
             return self.step(&connection, &mut memory).await.map(|()| ExitCode::SUCCESS);
         }
+        let (certified, is_certified) = oneshot::channel();
+        if let Some(client_dir) = self.client_dir.clone() {
+            let dir = self.store.parent().context("--store has no directory")?.to_owned();
+            process.tasks.spawn("certificate", request_certificate(connection.clone(), dir, client_dir, certified));
+        }
         process.tasks.spawn("store-placer", async move {
+            // Without its certificate it would take a store that runs for a silent one.
+            if self.client_dir.is_some() && self.has_members(&connection).await {
+                drop(tokio::time::timeout(FOR_CERTIFICATE, is_certified).await);
+            }
             let mut said = None;
             loop {
                 let problem = self.step(&connection, &mut memory).await.err().map(|error| format!("{error:#}"));
@@ -72,6 +87,11 @@ impl Placer {
             }
         });
         Ok(process.until_end().await?)
+    }
+
+    async fn has_members(&self, connection: &Connection) -> bool {
+        let record = Record::read(connection, &self.record.namespace, &self.record.name).await;
+        record.ok().is_none_or(|record| !record.members.is_empty())
     }
 
     async fn step(&self, connection: &Connection, memory: &mut Memory) -> Result<()> {
@@ -108,8 +128,8 @@ impl Placer {
             return Ok(next);
         }
         let updating = async {
-            let root = kvstore::load_config(&self.store)?;
-            membership::update(&root, self.peer_port, plan.promotion(), &mut next).await
+            let client = kvstore::load_config(&self.store)?;
+            membership::update(&client, self.peer_port, plan.promotion(), &mut next).await
         };
         match updating.await {
             Ok(()) => Ok(next),
@@ -158,4 +178,13 @@ impl Placer {
         }
         Ok(nodes)
     }
+}
+
+/// It runs beside the steps, because the first pod that can sign needs the placer for its start. A refusal ends the process.
+async fn request_certificate(connection: Connection, dir: PathBuf, client_dir: PathBuf, done: oneshot::Sender<()>) {
+    if let Err(error) = store_users::obtain(&connection, &dir, &client_dir).await {
+        return tracing::error!("{error:#}");
+    }
+    done.send(()).ok();
+    std::future::pending().await
 }
