@@ -151,7 +151,7 @@ impl<'a> Checker<'a> {
     }
 
     fn check_namespace(&self, kind: &str, namespace: &str) -> Result<(), String> {
-        match self.namespace.is_empty() || self.namespace == namespace {
+        match model::may_refer(self.namespace, namespace, || false) {
             true => Ok(()),
             false => {
                 Err(format!("only a CiliumClusterwideEnvoyConfig can use a {kind} of another namespace, {namespace}"))

@@ -134,7 +134,7 @@ impl<'a> References<'a> {
     fn permit<'b>(&self, from: &'b Meta, to: &'b Reference, group: &str, kind: &str) -> Result<&'b str, Fault> {
         let namespace = to.namespace_or(&from.namespace);
         let is_granted = |name| self.permitted.contains(&(from.kind, &from.namespace, group, kind, namespace, name));
-        if namespace == &*from.namespace || is_granted(None) || is_granted(Some(&to.name)) {
+        if model::may_refer(&from.namespace, namespace, || is_granted(None) || is_granted(Some(&to.name))) {
             return Ok(namespace);
         }
         let why = format!(

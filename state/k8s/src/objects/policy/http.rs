@@ -62,19 +62,18 @@ pub(super) fn secret(
     context: &mut Context<'_>,
 ) -> Result<Option<SecretName>, Refused> {
     let Some(secret) = context.tolerate(secret_name(at, context))? else { return Ok(None) };
-    if context.namespace.is_empty() || *secret.namespace == *context.namespace {
-        return Ok(Some(secret));
-    }
-    match purpose {
-        SecretUse::Header => {
-            context.miss(at, "only a clusterwide policy may take a header from a Secret of another namespace", NOTHING);
-        }
-        SecretUse::Tls if context.options.gateway.as_ref().is_some_and(|options| !options.is_shared(&secret)) => {
-            let rule =
-                "a Secret of another namespace must be in the Helm value envoy.secrets, or in --envoy-shared-secrets";
-            context.miss(at, rule, NOTHING);
-        }
-        SecretUse::Tls => {}
+    let is_shared = || match purpose {
+        SecretUse::Header => false,
+        SecretUse::Tls => context.options.gateway.as_ref().is_none_or(|options| options.is_shared(&secret)),
+    };
+    if !model::may_refer(&context.namespace, &secret.namespace, is_shared) {
+        let rule = match purpose {
+            SecretUse::Header => "only a clusterwide policy may take a header from a Secret of another namespace",
+            SecretUse::Tls => {
+                "a Secret of another namespace must be in the Helm value envoy.secrets, or in --envoy-shared-secrets"
+            }
+        };
+        context.miss(at, rule, NOTHING);
     }
     Ok(Some(secret))
 }
