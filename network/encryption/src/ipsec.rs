@@ -137,8 +137,8 @@ impl Ipsec {
             let mut xfrm = Xfrm::open()?;
             self.states = xfrm.states()?.into_iter().map(|(id, (state, _))| (id, state)).collect();
             self.checked.retain(|id, _| self.states.contains_key(id));
-            self.states.iter().for_each(|(id, state)| self.epoch.note(*id, state.request));
-            self.epoch.retain_keys(|id| self.keyring.get(id).is_some());
+            self.states.iter().try_for_each(|(id, state)| self.epoch.note(*id, state.request))?;
+            self.epoch.retain_keys(|id| self.keyring.get(id).is_some())?;
             let inbound = self.states.iter().filter_map(|(id, state)| Some((id.source, (state.mark? >> 16) as u16)));
             self.numbers = inbound.collect();
             self.policies.read(xfrm.policies()?);
@@ -291,8 +291,8 @@ impl Ipsec {
                     }
                     self.states.remove(&id).map_or(Ok(()), |old| xfrm.delete_state(&id, &old))?;
                     xfrm.add_state(&id, &wanted, &key)?;
-                    self.epoch.note(id, wanted.request);
                     self.states.insert(id, wanted);
+                    self.epoch.note(id, wanted.request)?;
                 }
                 self.checked.insert(id, Arc::clone(&node.boot_id));
             }
