@@ -107,7 +107,7 @@ mod tests {
             ("--encryption-clear-clusters=west", "west", (0, 0)),
             ("--encryption-clear-clusters=west", "north", (2, 2)),
         ] {
-            let config = config(&["--enable-wireguard", word]);
+            let config = config(&["--enable-wireguard", "--encryption-clear-clusters=east", word]);
             let peer = Peer::new(&config, &config.own, Arc::new(node(cluster, 2, Some("pods"))), None);
             assert_eq!(peer.may_wait(), first.0 == 0, "{word} {cluster}");
             let rows = Guard::default().rows(&[peer], &Rows::new(), true, runtime::now());
@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn only_a_node_that_was_reached_in_the_clear_gets_time() {
-        let (config, start) = (config(&["--enable-wireguard"]), runtime::now());
+        let (config, start) = (config(&["--enable-wireguard", "--encryption-clear-clusters=east"]), runtime::now());
         let peer = |cluster, obstacle, is_waiting| Peer {
             is_waiting,
             ..Peer::new(&config, &config.own, Arc::new(node(cluster, 2, Some("pods"))), obstacle)

@@ -46,10 +46,10 @@ pub struct Options {
     /// How long the former key stays in use for nodes that do not have the new one yet
     #[arg(long, default_value = "5m", value_parser = time)]
     pub ipsec_key_rotation_duration: Duration,
-    /// Other clusters whose nodes may be reached in the clear as long as they do not encrypt
+    /// Clusters, also this one, whose nodes may be reached in the clear as long as they do not encrypt
     #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',')]
     pub encryption_clear_clusters: Vec<ClusterName>,
-    /// Send nothing in the clear to the pods of this cluster's nodes that do not encrypt
+    /// Send nothing in the clear to the pods of this cluster's nodes that do not encrypt, whatever else allows it
     #[arg(long, alias = "enable-encryption-strict-mode", default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_encryption_strict_mode_egress: bool,
     /// Accept nothing in the clear from them

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use datapath::encryption::Protected;
-use model::{AddressKind, Node};
+use model::{AddressKind, ClusterName, NewDefault, Node};
 
 use crate::Config;
 use crate::obstacle::Obstacle;
@@ -28,6 +28,14 @@ pub(crate) struct Peer {
     pub(crate) is_waiting: bool,
 }
 
+impl Config {
+    /// Whether the administrator has allowed packets in the clear with a cluster, by an option or by keeping older defaults.
+    pub(crate) fn lets_be_clear(&self, cluster: &ClusterName) -> bool {
+        let is_by_default = *cluster == self.own.cluster && !self.defaults.have(NewDefault::ClearOnlyByOption);
+        is_by_default || self.options.encryption_clear_clusters.contains(cluster)
+    }
+}
+
 // === impl Limits ===
 
 impl Limits {
@@ -39,15 +47,15 @@ impl Limits {
     fn allowed_by_options(config: &Config, node: &Node) -> Self {
         let options = &config.options;
         let strict = |is_strict| if is_strict { Protected::PODS_AND_NODES } else { Protected::NOTHING };
-        if node.cluster == config.own.cluster {
+        if !config.lets_be_clear(&node.cluster) {
+            Self::STRANGER
+        } else if node.cluster == config.own.cluster {
             Self {
                 sent: strict(options.enable_encryption_strict_mode_egress),
                 received: strict(options.enable_encryption_strict_mode_ingress),
             }
-        } else if options.encryption_clear_clusters.contains(&node.cluster) {
-            Self::CLEAR
         } else {
-            Self::STRANGER
+            Self::CLEAR
         }
     }
 
@@ -168,7 +176,7 @@ pub(crate) mod tests {
     #[test]
     fn only_the_owner_allows_a_cluster_in_the_clear() {
         let limits = |word, own, other: Node, obstacle| {
-            let config = config(&["--enable-wireguard", word]);
+            let config = config(&[&["--enable-wireguard"], &*Vec::from_iter(str::split(word, ' '))].concat());
             let limits = Peer::new(&config, &node("east", 1, Some(own)), Arc::new(other), obstacle).limits;
             (limits.sent, limits.received)
         };
@@ -176,8 +184,12 @@ pub(crate) mod tests {
         assert_eq!(limits(allow, "pods", node("west", 2, None), none), (0, 0));
         assert_eq!(limits(allow, "pods", node("north", 2, None), none), (2, 2));
         assert_eq!(limits(allow, "pods", node("west", 2, Some("pods")), None), (2, 2), "only while it has no key");
-        assert_eq!(limits(allow, "pods", node("east", 2, None), none), (0, 0));
-        assert_eq!(limits("--enable-encryption-strict-mode-ingress", "pods", node("east", 2, None), none), (0, 2));
+        assert_eq!(limits(allow, "pods", node("east", 2, None), none), (2, 2));
+        assert_eq!(limits("--encryption-clear-clusters=east", "pods", node("east", 2, None), none), (0, 0));
+        let strict = "--encryption-clear-clusters=east --enable-encryption-strict-mode-ingress";
+        assert_eq!(limits(strict, "pods", node("east", 2, None), none), (0, 2));
+        let older = Config { defaults: model::Defaults::V0_3, ..config(&["--enable-wireguard"]) };
+        assert_eq!(Peer::new(&older, &older.own, Arc::new(node("east", 2, None)), none).limits, Limits::CLEAR);
         for fault in [Obstacle::DuplicateKey, Obstacle::DamagedKey, Obstacle::UsesIpsec] {
             assert_eq!(limits(allow, "pods", node("east", 2, None), Some(fault)), (2, 2), "{fault:?}");
             assert_eq!(limits(allow, "pods", node("west", 2, None), Some(fault)), (2, 2), "{fault:?}");

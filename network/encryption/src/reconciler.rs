@@ -74,7 +74,7 @@ impl Reconciler {
             Kind::Wireguard => Method::Wireguard(Box::new(Wireguard::open(&config, &mut maps)?)),
             Kind::Ipsec => Method::Ipsec(Box::new(Ipsec::open(&config)?)),
         };
-        if config.options.is_strict() {
+        if config.options.is_strict() || !config.lets_be_clear(&config.own.cluster) {
             maps.end_beginning()?;
         }
         let is_default = config.defaults.have(NewDefault::HostKeepsToPodRanges);

@@ -49,6 +49,8 @@ pub enum NewDefault {
     HostOwners,
     /// With encryption, the node itself sends nothing to unknown addresses in the ranges of pods, also without strict mode.
     HostKeepsToPodRanges,
+    /// A node of the own cluster is reached in the clear only if an option names that cluster.
+    ClearOnlyByOption,
 }
 
 // === impl Defaults ===
@@ -108,7 +110,7 @@ impl fmt::Display for Defaults {
 // === impl NewDefault ===
 
 impl NewDefault {
-    pub const ALL: [Self; 17] = [
+    pub const ALL: [Self; 18] = [
         Self::AllDevices,
         Self::SourcesByRoute,
         Self::LocalRoutesAreHost,
@@ -126,6 +128,7 @@ impl NewDefault {
         Self::Http2BeforeRoutes,
         Self::HostOwners,
         Self::HostKeepsToPodRanges,
+        Self::ClearOnlyByOption,
     ];
 
     pub fn since(self) -> Release {
@@ -146,7 +149,8 @@ impl NewDefault {
             | Self::EnvoyLimitsForNamespaces
             | Self::Http2BeforeRoutes
             | Self::HostOwners
-            | Self::HostKeepsToPodRanges => Release::V0_4,
+            | Self::HostKeepsToPodRanges
+            | Self::ClearOnlyByOption => Release::V0_4,
         }
     }
 }

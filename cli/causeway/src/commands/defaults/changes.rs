@@ -87,7 +87,7 @@ pub(crate) fn matters(default: NewDefault, options: &Options) -> bool {
             options.is_on("enable-gateway-api") && !options.is_on("enable-gateway-api-alpn")
         }
         NewDefault::HostOwners => options.is_on("enable-ingress-controller"),
-        NewDefault::HostKeepsToPodRanges => {
+        NewDefault::HostKeepsToPodRanges | NewDefault::ClearOnlyByOption => {
             options.encrypts() && !options.is_on("enable-encryption-strict-mode-egress")
         }
         NewDefault::SourcesByRoute
@@ -153,6 +153,10 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::HostKeepsToPodRanges => {
             "A node's own processes no longer reach hosts within the cluster's pool that are no pods. If the pool overlaps your network, \
              narrow it by --encryption-strict-egress-cidr first"
+        }
+        NewDefault::ClearOnlyByOption => {
+            "Nodes of this cluster that do not encrypt are cut off, unless --encryption-clear-clusters names it. `causeway encrypt \
+             status` shows those as `clear`"
         }
         NewDefault::AskedRestrictions => {
             "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \

@@ -74,6 +74,9 @@ const FEWER_DEVICES: &str = "0.2.0 serves only the devices with a default route 
 const DEVICES_BEYOND_0_2: &str = "The host firewall opens at devices without Ethernet, such as those of a VPN, and at cards without an \
     address. 0.2.0 cannot serve them, whatever `devices` says: guard them by other means first";
 
+const BACKENDS_ON_NODES: &str = "Connections from a node port or load balancer to a backend on another host's network end once. New ones \
+    are in the clear between the nodes, except with --encrypt-node";
+
 /// Nobody has to set an option for these, so no option tells whether they are in use.
 const LACKING_IN_0_2: &str = "All else that the changelog of 0.3.0 lists as added ends, too. That includes node ports and masquerading at \
     VPN devices and at cards without an address, multipath routes, node ports at loopback and floating addresses, podman and ctr, and \
@@ -95,6 +98,7 @@ pub(super) fn losses(options: &Options, present: Defaults, target: Defaults) -> 
     losses.extend(of_devices_beyond_0_2(&before, &after));
     losses.extend(of_features(&before, &after));
     losses.extend(of_rules(&before, &after));
+    losses.extend(of_backends_on_nodes(&after));
     losses.extend(NewDefault::ALL.into_iter().filter_map(|default| of_default(default, &before, &after)));
     if target == Defaults::V0_2 {
         losses.push(Loss::of_security(FAULTS_IN_0_2));
@@ -126,6 +130,13 @@ fn of_devices_beyond_0_2(before: &Agent, after: &Agent) -> Option<Loss> {
 fn of_features(before: &Agent, after: &Agent) -> Vec<Loss> {
     let ends = |feature: &&Feature| before.uses(feature.option) && !after.uses(feature.option);
     FEATURES.iter().filter(ends).map(|feature| Loss { kind: feature.kind, text: feature.loss.to_owned() }).collect()
+}
+
+fn of_backends_on_nodes(after: &Agent) -> Option<Loss> {
+    let options = &after.options;
+    let took_the_tunnel =
+        options.encrypts() && options.is_on("kube-proxy-replacement") && options.get("routing-mode") != "native";
+    (took_the_tunnel && !options.is_on("enable-host-firewall")).then(|| Loss::of_security(BACKENDS_ON_NODES))
 }
 
 /// Rules that need Envoy or authentication.
@@ -211,6 +222,9 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         }
         NewDefault::HostKeepsToPodRanges => {
             Loss::of_security("A node's own processes reach the pods of an unknown node in the clear")
+        }
+        NewDefault::ClearOnlyByOption => {
+            Loss::of_security("Nodes of this cluster that do not encrypt are reached in the clear")
         }
         NewDefault::AskedRestrictions => Loss::of_security(
             "Services open with all their types and on all nodes, whatever service.cilium.io/type and /node say, and their external IPs \

@@ -61,8 +61,8 @@ fn interruptions(before: &Options, after: &Options) -> Vec<String> {
     let begins_to_encrypt = after.encrypts() && !before.encrypts();
     if begins_to_encrypt && after.get("encryption-clear-clusters").is_empty() {
         texts.push(
-            "Encryption is back, so in a mesh this host cuts off the clusters that do not encrypt yet. To avoid that, first name them \
-             in agent.yaml as `encryption-clear-clusters: OTHER,...`, and remove that when all encrypt"
+            "Encryption is back, so this host may cut off the nodes that do not encrypt yet. To avoid that, first name all clusters \
+             in agent.yaml as `encryption-clear-clusters: OWN,OTHER,...`, and remove that when all encrypt"
                 .to_owned(),
         );
     }
