@@ -14,7 +14,7 @@ use crate::{
     host_firewall, host_services, ipcache,
     maps::NO_MASQUERADE,
     nat,
-    packet::Packet,
+    packet::{Packet, TCP},
     parse::{self, Parse},
     proxy, ranges,
     rewrite::Rewrite,
@@ -117,7 +117,7 @@ fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceCont
         );
     }
     if nat::is_balanced_here(packet) {
-        if tunnels_to_nodes() && tunnel_to_node(packet) != 0 {
+        if tunnels_to_nodes() && !is_left_beside_tunnel(packet) && tunnel_to_node(packet) != 0 {
             packet.target.saddr = F::router();
             return Ok(true);
         }
@@ -165,6 +165,13 @@ fn has_lost_gateway<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
 #[inline(always)]
 fn tunnels_to_nodes() -> bool {
     (HOST_FIREWALL.load() != 0 || encryption::is_on()) && NATIVE_ROUTING.load() == 0
+}
+
+/// A server of UDP that is bound to no address would answer through the tunnel from its node's router address, which the client does
+/// not take. So only the host firewall sends datagrams there.
+#[inline(always)]
+fn is_left_beside_tunnel<F: Parse>(packet: &Packet<F>) -> bool {
+    HOST_FIREWALL.load() == 0 && packet.flow.proto != TCP
 }
 
 /// The tunnel endpoint of the node that has the destination; 0 for none.
