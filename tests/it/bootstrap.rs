@@ -45,7 +45,7 @@ fn scenario() -> Result<()> {
 
     // A host that could not use the store yet gets no certificate for it.
     a1.run("systemctl stop causeway-store")?;
-    refused(renewed.trim(), "the cluster's store does not take it as a user yet")?;
+    refused(renewed.trim(), "store unavailable")?;
     a1.run("systemctl start causeway-store")?;
 
     let join = format!("causeway join {FIRST} {}", renewed.trim());

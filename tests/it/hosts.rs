@@ -96,6 +96,10 @@ impl Hosts {
         shell(&format!("nsenter --target {} --net sh -e <<'EOF'\n{lines}\nEOF", self.switch.id()))
     }
 
+    pub(crate) fn switch_netns(&self) -> String {
+        format!("/proc/{}/ns/net", self.switch.id())
+    }
+
     /// Connects two hosts directly. Both call their end `device`.
     pub(crate) fn wire(&self, device: &str, names: [&str; 2]) -> Result<()> {
         let (one, other) = (self.host(names[0])?.pid, self.host(names[1])?.pid);

@@ -3,6 +3,7 @@
 
 mod bad_inputs;
 mod bootstrap;
+mod capture;
 mod certificates;
 mod chaos;
 mod chart;

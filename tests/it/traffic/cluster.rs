@@ -7,10 +7,11 @@ use std::path::PathBuf;
 use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
-use testbed::{Cgroup, Mesh, Metrics, Plan, PodSpec, wait_until};
+use testbed::{Cgroup, Mesh, Metrics, Plan, PodSpec, Tapped, wait_until};
 
 use super::peer::{PORT, Peer};
 use super::site::Site;
+use crate::capture::Capture;
 use crate::steps::Steps;
 
 /// Among the flags, this gives the agents a cgroup of the test for the sockets that they balance.
@@ -23,6 +24,8 @@ pub(super) const HOST_PORT: u16 = 8443;
 pub(super) const BALANCERS: [&str; 2] = ["203.0.113.0/24", "2001:db8::/64"];
 
 pub(super) struct Cluster {
+    /// It listens if the agents start with encryption.
+    pub(super) capture: Capture,
     /// Pods on the first node. Each pod has its name as the label `app`; `near` and `far` also have `tier=web`.
     pub(super) client: Peer,
     pub(super) near: Peer,
@@ -115,6 +118,15 @@ impl Cluster {
             Peer::start(name, &pod.netns, [pod.ip(false), pod.ip(true)])
         };
         let (client, near, far) = (pod(0, "client", "none")?, pod(0, "near", "web")?, pod(1, "far", "web")?);
+        let capture = Capture::default();
+        let has = |flag| flags.contains(&flag);
+        if has("--enable-ipsec") && has("--routing-mode=native") {
+            // That covers only what is between pods.
+            let pods = [&client, &near, &far].into_iter().flat_map(|pod| [pod.ip(false), pod.ip(true)].map(Into::into));
+            capture.listen(Tapped { nodes: Vec::new(), pods: pods.collect(), ..Tapped::of(&mesh.plan) })?;
+        } else if has("--enable-ipsec") || has("--enable-wireguard") {
+            capture.listen(Tapped::of(&mesh.plan))?;
+        }
         let node =
             |name, plan: &testbed::NodePlan| Peer::start(name, &plan.netns, [plan.ipv4.into(), plan.ipv6.into()]);
         let nodes = [node("east-1", &plan.nodes[0])?, node("east-2", &plan.nodes[1])?];
@@ -134,6 +146,7 @@ impl Cluster {
         // The first cluster IP is the API server's.
         let services = Cell::new(kubernetes.into());
         Ok(Self {
+            capture,
             client,
             near,
             far,

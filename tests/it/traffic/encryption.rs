@@ -16,7 +16,6 @@ use serde_json::Value;
 use testbed::{Mesh, Metrics, processes_of, wait_until};
 
 pub(crate) use self::keys::write_ipsec_key;
-use self::ways::unreadable;
 use super::cluster::{Cluster, OWN_CGROUP};
 use super::{balancing, dns, egress_gateway, fragments, http, outside, strict_network};
 use crate::steps::Steps;
@@ -68,7 +67,7 @@ impl Method {
 #[test]
 fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
-        .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 95 - 50))
+        .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
@@ -107,15 +106,15 @@ fn wireguard_covers_native_routing_and_nodes() {
             })
         })
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95))
-        .in_both_families("nodes", unreadable(ways::between_nodes))
-        .in_both_families("node ports", unreadable(ways::node_ports))
-        .in_both_families("backends on nodes", unreadable(outside::host_backends))
-        .in_both_families("masquerading", unreadable(outside::masquerading))
-        .in_both_families("DSR", unreadable(balancing::direct_return))
-        .in_both_families("DNS proxy", unreadable(dns::is_transparent))
-        .in_both_families("HTTP rules", unreadable(http::ways::between_pods))
+        .in_both_families("nodes", ways::between_nodes)
+        .in_both_families("node ports", ways::node_ports)
+        .in_both_families("backends on nodes", outside::host_backends)
+        .in_both_families("masquerading", outside::masquerading)
+        .in_both_families("DSR", balancing::direct_return)
+        .in_both_families("DNS proxy", dns::is_transparent)
+        .in_both_families("HTTP rules", http::ways::between_pods)
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
-        .in_both_families("fragments", unreadable(ways::encrypted_fragments_pass))
+        .in_both_families("fragments", ways::encrypted_fragments_pass)
         .step("an external address", ways::an_external_address_is_covered)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
@@ -163,18 +162,18 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
         method.at_the_edge(&["--enable-egress-gateway", "--encryption-strict-egress-cidr=10.0.0.0/12,fd10::/28"])
     })
     .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - overhead - 50))
-    .in_both_families("large datagrams", unreadable(fragments::large_datagrams))
-    .in_both_families("pods to other nodes", unreadable(strict_network::pods_reach_nodes_through_the_tunnel))
-    .in_both_families("node ports", unreadable(ways::node_ports))
-    .in_both_families("masquerading", unreadable(outside::masquerading))
-    .in_both_families("egress gateway", unreadable(egress_gateway::selected_pods_get_its_address))
-    .in_both_families("DNS proxy", unreadable(dns::is_transparent))
-    .in_both_families("HTTP rules", unreadable(http::ways::between_pods))
-    .in_both_families("a proxy to a node", unreadable(ways::a_proxy_reaches_a_node))
+    .in_both_families("large datagrams", fragments::large_datagrams)
+    .in_both_families("pods to other nodes", strict_network::pods_reach_nodes_through_the_tunnel)
+    .in_both_families("node ports", ways::node_ports)
+    .in_both_families("masquerading", outside::masquerading)
+    .in_both_families("egress gateway", egress_gateway::selected_pods_get_its_address)
+    .in_both_families("DNS proxy", dns::is_transparent)
+    .in_both_families("HTTP rules", http::ways::between_pods)
+    .in_both_families("a proxy to a node", ways::a_proxy_reaches_a_node)
     .in_both_families("forged packets", ways::forged_packets_are_dropped)
     .in_both_families("unknown pods", ways::unknown_pods_get_nothing)
-    .in_both_families("fragments", unreadable(ways::encrypted_fragments_pass))
-    .in_both_families("backends on nodes", unreadable(outside::host_backends))
+    .in_both_families("fragments", ways::encrypted_fragments_pass)
+    .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
     .step("an external address", ways::an_external_address_is_covered)
     .run();
 }

@@ -28,6 +28,6 @@ pub(super) fn what_nodes_must_share_is_passed_on_and_compared(hosts: &Hosts) -> 
 
     a2.run("causeway leave --force")?;
     a1.run(&format!("cp /run/agent.yaml {AGENT}; systemctl restart causeway-agent"))?;
-    says(a1, kept, |options| !options.contains('='))?;
+    says(a1, kept, |options| !options.contains("enable-wireguard"))?;
     super::add_a_host(hosts)
 }

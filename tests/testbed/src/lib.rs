@@ -57,4 +57,4 @@ pub use plan::{ClusterPlan, NodePlan, Plan};
 pub use pod::{Pod, PodSpec};
 pub use process::{Process, anonymous_mb, cpu_ticks, processes_of, run, wait_until};
 pub use store::{Store, StoreKind};
-pub use wiretap::{Heard, Wiretap};
+pub use wiretap::{Heard, Tapped, Wiretap};

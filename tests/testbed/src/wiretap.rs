@@ -7,11 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::JoinHandle;
 
 use anyhow::{Context, Result, anyhow, ensure};
+use ipnet::IpNet;
 use netlink::Namespace;
 use nix::sys::socket::{AddressFamily, MsgFlags, SockFlag, SockProtocol, SockType, recv, setsockopt, socket, sockopt};
 use nix::sys::time::TimeVal;
 
-use crate::{NodePlan, Plan};
+use crate::Plan;
 
 const TUNNEL_PORTS: [u16; 2] = [8472, 6081];
 const WIREGUARD_PORTS: [u16; 2] = [51_871, 51_872];
@@ -26,6 +27,17 @@ pub struct Wiretap {
     thread: JoinHandle<Heard>,
 }
 
+/// Where a capture listens, and whose packets count.
+#[derive(Debug, Clone)]
+pub struct Tapped {
+    /// The name or path of the network namespace that all packets pass.
+    pub netns: String,
+    /// The addresses of nodes.
+    pub nodes: Vec<IpAddr>,
+    /// The ranges of pods.
+    pub pods: Vec<IpNet>,
+}
+
 /// The packets between nodes and their pods.
 #[derive(Debug, Default)]
 pub struct Heard {
@@ -37,16 +49,34 @@ pub struct Heard {
     pub clear: Vec<String>,
 }
 
+impl Tapped {
+    /// The underlay of a mesh, with all its nodes and pods.
+    pub fn of(plan: &Plan) -> Self {
+        let all = || plan.clusters.iter().flat_map(|cluster| &cluster.nodes);
+        Self {
+            netns: plan.underlay.clone(),
+            nodes: all().flat_map(|node| [node.ipv4.into(), node.ipv6.into()]).collect(),
+            pods: all().flat_map(|node| [node.range4, node.range6]).collect(),
+        }
+    }
+}
+
 impl Wiretap {
     /// # Errors
     ///
     /// When the socket cannot be opened.
     pub fn start(plan: &Plan) -> Result<Self> {
+        Self::at(Tapped::of(plan))
+    }
+
+    /// # Errors
+    ///
+    /// When the socket cannot be opened.
+    pub fn at(tapped: Tapped) -> Result<Self> {
         let open = || socket(AddressFamily::Packet, SockType::Raw, SockFlag::SOCK_CLOEXEC, SockProtocol::EthAll);
-        let socket = Namespace::open(&plan.underlay)?.enter(open)?.context("open a raw socket on the underlay")?;
+        let socket = Namespace::open(&tapped.netns)?.enter(open)?.context("open a raw socket on the underlay")?;
         setsockopt(&socket, sockopt::RcvBufForce, &(64 << 20))?;
         setsockopt(&socket, sockopt::ReceiveTimeout, &TimeVal::new(0, 50_000))?;
-        let nodes: Vec<NodePlan> = plan.clusters.iter().flat_map(|cluster| cluster.nodes.clone()).collect();
         let is_over = Arc::new(AtomicBool::new(false));
         let end = Arc::downgrade(&is_over);
         let thread = std::thread::spawn(move || {
@@ -58,7 +88,7 @@ impl Wiretap {
                 }
                 let flags = if is_over { MsgFlags::MSG_DONTWAIT } else { MsgFlags::empty() };
                 match recv(socket.as_raw_fd(), &mut buffer, flags) {
-                    Ok(length) => _ = heard.note(&nodes, &buffer[..length]),
+                    Ok(length) => _ = heard.note(&tapped, &buffer[..length]),
                     Err(_) if is_over => break,
                     Err(_) => {}
                 }
@@ -89,7 +119,7 @@ impl Heard {
         Ok(())
     }
 
-    fn note(&mut self, nodes: &[NodePlan], frame: &[u8]) -> Option<()> {
+    fn note(&mut self, tapped: &Tapped, frame: &[u8]) -> Option<()> {
         let ip = frame.get(14..)?;
         let word = |at: usize| Some(u16::from_be_bytes(*ip.get(at..)?.first_chunk()?));
         let v4 = |at: usize| Some(IpAddr::from(*ip.get(at..)?.first_chunk::<4>()?));
@@ -100,8 +130,8 @@ impl Heard {
             [0x86, 0xdd] => ([v6(8)?, v6(24)?], ip[6], 40, false),
             _ => return None,
         };
-        let is_pod = |ip: &IpAddr| nodes.iter().any(|node| node.range4.contains(ip) || node.range6.contains(ip));
-        let is_node = |ip: &IpAddr| nodes.iter().any(|node| *ip == node.ipv4 || *ip == node.ipv6);
+        let is_pod = |ip: &IpAddr| tapped.pods.iter().any(|range| range.contains(ip));
+        let is_node = |ip: &IpAddr| tapped.nodes.contains(ip);
         // What a host outside sends or gets cannot be encrypted.
         ends.iter().all(|ip| is_pod(ip) || is_node(ip)).then_some(())?;
         let port = word(l4 + 2).unwrap_or_default();

@@ -5,7 +5,9 @@ use serde_json::Value;
 use testbed::wait_until;
 
 use super::super::cluster::Cluster;
-use super::{CONVERGE, wait_for_states};
+use super::super::peer::PORT;
+use super::{CONVERGE, restart_with, wait_for_states};
+use crate::traffic::drops::Reason;
 
 const TESTS: &str = "connectivity test --test pod-to-pod-encryption --test node-to-node-encryption";
 
@@ -52,10 +54,14 @@ pub(super) fn faults(cluster: &mut Cluster) -> Result<()> {
     cluster.mesh.spawn("ping", &netns, &node.log.with_file_name("ping.log"), &ping)?;
     says(cluster, "doctor", "arrive here, but not with the key")?;
 
+    cluster.capture.end()?;
     let agent = cluster.mesh.agents.get_mut("east-2").context("an agent")?;
     let words = agent.command_line().iter().filter(|word| *word != "--enable-wireguard").cloned().collect();
     agent.kill()?;
     cluster.mesh.restart_agent_as("east-2", words)?;
+    wait_for_states(&cluster.mesh, &["east-1"], &["blocked"])?;
+    cluster.client.is_dropped(cluster.far.at(false, PORT), Reason::Unencrypted)?;
+    restart_with(&mut cluster.mesh, "east-1", &["--encryption-clear-clusters=east".to_owned()])?;
     wait_for_states(&cluster.mesh, &["east-1"], &["clear"])?;
     says(cluster, TESTS, "packets left in the clear")
 }

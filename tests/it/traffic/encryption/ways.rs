@@ -13,17 +13,6 @@ use super::super::peer::PORT;
 use super::super::{both_families, packets, underlay};
 use super::{CONVERGE, dropped, host, restart_with, wait_for_states};
 
-/// Adds to a check that none of its packets is in the clear on the underlay.
-pub(super) fn unreadable(check: fn(&Cluster, bool) -> Result<()>) -> impl Fn(&Cluster, bool) -> Result<()> {
-    move |cluster, ipv6| {
-        let wiretap = Wiretap::start(&cluster.mesh.plan)?;
-        check(cluster, ipv6)?;
-        let clear = wiretap.stop()?.clear;
-        ensure!(clear.is_empty(), "in the clear on the underlay: {}", clear.join("; "));
-        Ok(())
-    }
-}
-
 /// `mtu` is what is left for pods.
 pub(super) fn all_encrypted(cluster: &Cluster, mtu: usize) -> Result<()> {
     heard_between_pods(cluster, mtu)?.check_encrypted()
@@ -83,6 +72,15 @@ pub(crate) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     Ok(())
 }
 
+/// Regression: the hop was in the clear. That of datagrams still is, so that a server which is bound to no address can answer.
+pub(super) fn connections_to_backends_on_nodes_are_covered(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { outside, nodes: [_, other], capture, .. } = cluster;
+    let service = cluster.service(ipv6, "", &json!({"type": "LoadBalancer"}))?;
+    cluster.set_backend(&service, other.at(ipv6, PORT))?;
+    outside.connect(service.balancer)?.echo()?;
+    capture.expecting_clear(|| outside.exchange(service.balancer).map(drop))
+}
+
 /// A node that has learnt a smaller MTU for another one cuts the encryption's own packets, too.
 pub(super) fn encrypted_fragments_pass(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { client, far, nodes: [node, other], .. } = cluster;
@@ -117,6 +115,10 @@ pub(super) fn a_proxy_reaches_a_node(cluster: &Cluster, ipv6: bool) -> Result<()
 
 /// The host outside speaks for the other node's pod: through the tunnel, and straight to the first node.
 pub(super) fn forged_packets_are_dropped(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    cluster.capture.expecting_clear(|| forge_packets(cluster, ipv6))
+}
+
+fn forge_packets(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { near, far, outside, nodes: [node, other], .. } = cluster;
     let (from, to) = (far.at(ipv6, 40_000), near.at(ipv6, 8085));
     let receiver = near.enter(|| UdpSocket::bind(to))?;
@@ -163,7 +165,7 @@ pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<
 /// Regression: a pod's packets to a node's ExternalIP left in the clear, also those for a pod behind a node port there.
 pub(super) fn an_external_address_is_covered(cluster: &Cluster) -> Result<()> {
     const HELD: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 112);
-    const TRANSLATED: &str = "198.51.100.112";
+    const TRANSLATED: &str = "2001:db8:1::112";
     let Cluster { client, nodes: [_, other], mesh, .. } = cluster;
     other.run(&format!("ip address add {HELD}/24 dev eth0"))?;
     let addresses = [HELD.to_string(), TRANSLATED.to_owned()].map(|ip| json!({"type": "ExternalIP", "address": ip}));

@@ -131,3 +131,21 @@ pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
     ensure!(!cluster.causeway("envoy config")?.contains("ring-0"), "Envoy has got it");
     Ok(())
 }
+
+/// Regression: nothing said that a listener on the host's network takes the clients that this policy forbids.
+pub(crate) fn on_the_hosts_network_warn_of_the_policy_that_they_pass(cluster: &Cluster) -> Result<()> {
+    const WARNING: &str = "the policies for reserved:ingress do NOT limit its clients";
+    let mut on_host = config("on-host", None, json!({"name": "demo/near:80", "type": "EDS"}));
+    on_host["kind"] = "CiliumClusterwideEnvoyConfig".into();
+    on_host["metadata"] = json!({"name": "on-host"});
+    on_host["spec"]["backendServices"][0]["namespace"] = "demo".into();
+    on_host["spec"]["resources"][0]["address"] = json!({"socket_address": {"address": "0.0.0.0", "port_value": 8099}});
+    let _file = Objects::new(cluster, "on-host", &[on_host])?;
+    gets(&cluster.outside, cluster.nodes[0].at(false, 8099), "GET /far", "far")?;
+    ensure!(!cluster.causeway("statedb show alarms")?.contains(WARNING), "there is no such policy");
+
+    let spec = json!({"endpointSelector": {"matchLabels": {"reserved:ingress": ""}}, "ingress": [{"fromCIDR": ["192.0.2.1/32"]}]});
+    let _policy =
+        Objects::new(cluster, "few", &[object("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "few", spec)])?;
+    cluster.shows("statedb show alarms", WARNING)
+}

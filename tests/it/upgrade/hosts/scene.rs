@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use testbed::dns::{self, Transport};
-use testbed::{http, wait_until};
+use testbed::{Tapped, http, wait_until};
 
 use super::features::Features;
 use super::paths::{HOSTS, OUTSIDE, PODS, Peers};
+use crate::capture::Capture;
 use crate::hosts::steps::{print_logs, says};
 use crate::hosts::{Host, Hosts, WITHIN, package};
 use crate::upgrade::probes::Probes;
@@ -26,6 +27,7 @@ const SOCKETS: &str = "ss --listening --tcp --udp --numeric --no-header \
     'not ( sport ge :32768 and ( src 127.0.0.1 or src [::1] ) )' | awk '{ print $1, $5 }'";
 
 pub(crate) struct Scene {
+    _capture: Capture,
     /// They end before the hosts do.
     pub(super) probes: Probes,
     pub(super) release: Release,
@@ -79,7 +81,14 @@ impl Scene {
         let (peers, _servers, probes) = start().inspect_err(|_| print_logs(&hosts))?;
         let settings = members.iter().map(|name| Ok((*name, Settings::read(hosts.host(name)?)?)));
         let settings = settings.collect::<Result<_>>()?;
-        Ok(Self { probes, release, features, members, settings, peers, _servers, hosts })
+        let capture = Capture::default();
+        if release != V0_2 && features == Features::Tunnel {
+            let of = |name: &str| [false, true].map(|ipv6| peers.get(name).ip(ipv6));
+            let nodes = members.iter().flat_map(|name| of(name)).collect();
+            let pods = PODS.iter().flat_map(|(_, name)| of(name)).map(Into::into).collect();
+            capture.listen(Tapped { netns: hosts.switch_netns(), nodes, pods })?;
+        }
+        Ok(Self { _capture: capture, probes, release, features, members, settings, peers, _servers, hosts })
     }
 
     /// Ends the traffic.
