@@ -118,7 +118,7 @@ fn only_members_get_the_keys_of_the_store() {
             let all = objects.0.iter().filter(|object| has_key(&object["spec"]["template"].to_string()));
             Vec::from_iter(all.map(|object| object["metadata"]["name"].clone()))
         };
-        let objects = Objects::of(&format!("defaultsOf=0.4.0,{}", super::MESH));
+        let objects = Objects::of(&format!("defaultsOf=0.4.0,{}", MESH));
         assert_eq!(holders(&objects), ["causeway-store"]);
         for name in ["causeway-store", "causeway-certificates"] {
             let selector = &objects.get("Deployment", name)["spec"]["template"]["spec"]["nodeSelector"];

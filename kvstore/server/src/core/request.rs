@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::{
     CallId, Core, Failure, Job,
-    auth::{Access, AuthRead, AuthWrite, Caller, Privilege, Proof},
+    auth::{Access, AuthRead, AuthWrite, Caller, Principal, Privilege, Proof},
     entry::Kind,
     hash::HashJob,
     members::MemberChange,
