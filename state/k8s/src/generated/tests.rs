@@ -113,10 +113,19 @@ fn only_the_object_of_a_changed_port_is_made_again() {
 }
 
 #[test]
+fn with_older_defaults_a_listener_without_grpc_offers_http_2_only_by_the_option() {
+    let offers = |change: fn(&mut gateway::api::Options)| {
+        made(&plan_of(&objects_of("tls"), &options(change)).0).to_string().contains(r#"["h2","http/1.1"]"#)
+    };
+    assert!(offers(|_| {}));
+    assert!(!offers(|it| it.defaults = model::Defaults::V0_3));
+    assert!(offers(|it| (it.defaults, it.enable_gateway_api_alpn) = (model::Defaults::V0_3, true)));
+}
+
+#[test]
 fn each_option_has_its_effect() {
     type Change = fn(&mut gateway::api::Options);
-    let cases: [(&str, Change, &str); 9] = [
-        ("tls", |it| it.enable_gateway_api_alpn = true, r#""alpn_protocols":["h2","http/1.1"]"#),
+    let cases: [(&str, Change, &str); 8] = [
         ("http", |it| it.enable_gateway_api_app_protocol = false, r#""cluster":"default:web:81","#),
         ("http", |it| it.enable_gateway_api_proxy_protocol = true, "listener.proxy_protocol"),
         ("http", |it| it.gateway_api_xff_num_trusted_hops = 2, r#""xff_num_trusted_hops":2"#),

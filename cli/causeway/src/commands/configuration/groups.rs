@@ -166,6 +166,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("defaults-of", "0.4.0"),
     ("devices", "eth0"),
     ("enable-k8s", "true"),
+    ("envoy-namespace-limit", "128"),
     ("envoy-shared-secrets", "certificates/wildcard"),
     ("mesh-auth-ca-file", "/etc/causeway/pki/ca.crt"),
     ("mesh-auth-cert-file", "/etc/causeway/pki/hubble.crt"),
