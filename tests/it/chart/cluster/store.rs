@@ -134,10 +134,10 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         pods[1] = Some(b.start_store()?);
         has_voters(cluster, &[b])?;
 
-        // The store grows again, at the default port.
+        // The store grows again, at the default port, and by a placer that is not root.
         drop(placer);
         cordon(false)?;
-        cluster.install("store.nodeName=")?;
+        cluster.install(users::PER_NODE)?;
         pods.clear();
         let _pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
         let _placer = c.start_placer()?;

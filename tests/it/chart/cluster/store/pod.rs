@@ -65,19 +65,23 @@ impl<'a> Machine<'a> {
         testbed::run(self.netns, &["sh", "-c", &script]).map(drop)
     }
 
-    /// Starts a new pod of the store.
-    pub(super) fn start_store(&self) -> Result<[Pod; 2]> {
+    /// Starts a new pod of the store. Its second container runs only if nodes have their own users.
+    pub(super) fn start_store(&self) -> Result<Vec<Pod>> {
         fs::write(self.home.join("announced/store.address"), "")?;
         let start = |container| self.spawn(&self.cluster.api.kubeconfig(STORE), (STORE, container), &[]);
-        Ok([start(0)?, start(1)?])
+        (0..=usize::from(self.has_own_user()?)).map(start).collect()
     }
 
-    /// Starts a new pod of the placer, which has no certificate yet.
     pub(super) fn start_placer(&self) -> Result<Pod> {
+        let folder = if self.has_own_user()? { "placer" } else { "store" };
         self.make_client("placer")?;
         let kubeconfig = self.cluster.as_pod(PLACER, self.name, &json!({"k8s-app": PLACER}))?;
-        let client = format!("--store={}/placer/client.yaml", self.home.display());
+        let client = format!("--store={}/{folder}/client.yaml", self.home.display());
         self.spawn(&kubeconfig, (PLACER, 0), &[&client])
+    }
+
+    fn has_own_user(&self) -> Result<bool> {
+        Ok(self.cluster.container(STORE, 1)?["command"][2] == "admit-nodes")
     }
 
     fn spawn(&self, kubeconfig: &str, (deployment, container): (&str, usize), more: &[&str]) -> Result<Pod> {

@@ -7,6 +7,7 @@ use testbed::wait_until;
 use super::pod::Machine;
 use super::{CORE, Cluster, NODES, SETTLE};
 
+pub(super) const PER_NODE: &str = "store.users.perNode=true";
 const WRITE: &str = "set --key cilium/test --value x";
 
 /// Regression: all nodes had one certificate, and the placer had the key of root. The placer runs on the last machine.
@@ -31,13 +32,13 @@ pub(super) fn each_node_has_its_own(cluster: &Cluster, [a, b, c]: [&Machine; 3])
     only_the_charts_pods_get_one(cluster, a)?;
     the_shared_user_goes_with_its_last_pod(cluster, a)?;
 
-    cluster.install(&format!("store.users.revokedNodes={{{}}}", b.name))?;
+    cluster.install(&format!("{PER_NODE},store.users.revokedNodes={{{}}}", b.name))?;
     may_write(b, "agent", false)?;
     may_write(a, "agent", true)?;
     b.make_client("agent")?;
     let refusal = b.request_certificate("agent", a.name, &agent_of(b)?).err().context("a revoked node gets another")?;
     ensure!(format!("{refusal:#}").contains("node east-2 is in the value store.users.revokedNodes"), "{refusal:#}");
-    cluster.install("store.nodeName=")?;
+    cluster.install(PER_NODE)?;
 
     cluster.node("passing", "192.0.2.77")?;
     a.make_client("passing")?;
