@@ -95,21 +95,24 @@ key-file: /etc/causeway/store/tls.key
     {{- include "causeway.apiServerEnv" $root | nindent 4 }}
   resources: {{ toJson $root.Values.initResources }}
   volumeMounts:
-    - {name: store, mountPath: /etc/causeway/store}
+    - {name: store-user, mountPath: /etc/causeway/store}
     - {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
 {{- end }}
 
+{{/* The volumes have different names, because server-side apply cannot change the type of one that another manager has set. */}}
 {{- define "causeway.storeMount" -}}
-- {name: store, mountPath: /etc/causeway/store, readOnly: true}
-{{- if include "causeway.hasUserPerNode" . }}
+{{- if include "causeway.hasUserPerNode" . -}}
+- {name: store-user, mountPath: /etc/causeway/store, readOnly: true}
 - {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
+{{- else -}}
+- {name: store, mountPath: /etc/causeway/store, readOnly: true}
 {{- end }}
 {{- end }}
 
 {{/* An agent keeps its certificate on the node, to start while the store is down. The authority tells whether it is still good. */}}
 {{- define "causeway.agentStoreVolume" -}}
 {{- if include "causeway.hasUserPerNode" . -}}
-- {name: store, hostPath: {path: /var/lib/causeway/store-user, type: DirectoryOrCreate}}
+- {name: store-user, hostPath: {path: /var/lib/causeway/store-user, type: DirectoryOrCreate}}
 - name: store-client
   projected:
     sources:
@@ -122,7 +125,7 @@ key-file: /etc/causeway/store/tls.key
 
 {{- define "causeway.storeVolume" -}}
 {{- if include "causeway.hasUserPerNode" . -}}
-- {name: store, emptyDir: {}}
+- {name: store-user, emptyDir: {}}
 - {name: store-client, configMap: {name: causeway-store-client}}
 {{- else }}
 {{- include "causeway.sharedStoreVolume" . }}

@@ -138,7 +138,7 @@ spec:
           resources: {{ toJson .Values.operator.resources }}
       {{- if $perNode }}
           volumeMounts:
-            - {name: store, mountPath: /etc/causeway/store}
+            - {name: store-user, mountPath: /etc/causeway/store}
             - {name: store-client, mountPath: /etc/causeway/store-client, readOnly: true}
       volumes: {{- include "causeway.storeVolume" . | nindent 8 }}
       {{- else }}
