@@ -75,7 +75,7 @@ const EDGES: [Uses<'_>; 54] = [
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos-commands", "cli-support", "clustermesh-apiserver",
         "clustermesh-commands", "connectivity", "datapath", "diagnostics", "encryption", "envoy", "health", "hubble-commands", "k8s", "kvstore",
-        "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "testbed", "wire"]),
+        "kvstore-commands", "kvstore-server", "model", "netlink", "operator", "policy-check", "statedb", "testbed", "wire"]),
     ("tests", &[]),
 ];
 
