@@ -39,6 +39,16 @@ impl HttpRequest {
         format!("{path}{}{query}", if is_folder || path.is_empty() { "/" } else { "" })
     }
 
+    /// Whether Envoy would pass a segment such as `%2e%2e;` on as `..;`. For an escaped slash it redirects, and so looks twice.
+    pub(crate) fn hides_dot_segment(&self) -> bool {
+        let path = self.path.split('?').next().unwrap_or_default().to_lowercase();
+        let hides = |segment: &str| {
+            let dots = segment.split_once(';').map_or("", |(dots, _)| dots);
+            dots.contains('%') && matches!(&*dots.replace("%2e", "."), "." | "..")
+        };
+        !path.contains("%2f") && !path.contains("%5c") && path.split(['/', '\\']).any(hides)
+    }
+
     /// The values of all headers with this name, as one list.
     pub fn header(&self, name: &str) -> Option<String> {
         if name.eq_ignore_ascii_case("host") {

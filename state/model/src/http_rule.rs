@@ -60,6 +60,9 @@ pub struct InvalidHttpPattern(String, String);
 impl HttpRule {
     /// The value in a Secret is not known here, so any matches unless the rule has one of its own.
     pub fn matches(&self, request: &HttpRequest) -> bool {
+        if self.path.is_some() && request.hides_dot_segment() {
+            return false;
+        }
         let path = request.normal_path();
         let parts = [(&self.method, &request.method), (&self.path, &path), (&self.host, &request.host)];
         let has = |wanted: &HeaderMatch| {

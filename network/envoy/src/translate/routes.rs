@@ -34,7 +34,10 @@ impl Translation<'_> {
         });
         // Only one route changes a request. It should not be hidden by one that merely allows it.
         let mut each: Vec<_> = each.collect();
-        each.sort_by_key(|(rule, _)| rule.headers.iter().all(|header| header.mismatch == Mismatch::Fail));
+        let only_allows = |rule: &HttpRule| rule.headers.iter().all(|header| header.mismatch == Mismatch::Fail);
+        each.sort_by_key(|(rule, _)| (only_allows(rule), rule.path.is_some()));
+        let is_strict = self.settings.normalizes_paths && !row.policy.is_open && !self.settings.audit;
+        let mut before_paths = is_strict.then(hidden_dot_segment);
         let (mut routes, mut total) = (Vec::new(), 0_usize);
         for (rule, (rules, cluster)) in each {
             total = total.saturating_add(size(rule));
@@ -43,6 +46,7 @@ impl Translation<'_> {
                 routes.clear();
                 break;
             }
+            routes.extend(before_paths.take_if(|_| rule.path.is_some()));
             for mut route in self.routes_of(rule, cluster).unwrap_or_default() {
                 if !rules.server_names.is_empty() {
                     route["match"]["filter_state"] = json!([chains::server_name_is(&rules.server_names)]);
@@ -128,6 +132,14 @@ fn forward(name: &str, headers: Vec<Value>, cluster: &str) -> Value {
 
 fn denial() -> Value {
     json!({"name": DENIED, "match": {"prefix": "/"}, "direct_response": {"status": 403, "body": {"inline_string": "Access denied\r\n"}}})
+}
+
+/// Envoy resolves `..;` before it decodes, so it makes one of `%2e%2e;`, which some servers then resolve.
+fn hidden_dot_segment() -> Value {
+    let mut route = denial();
+    route["match"]["headers"] =
+        json!([{"name": ":path", "string_match": {"safe_regex": {"regex": r"[^?]*/\.\.?;\C*"}}}]);
+    route
 }
 
 /// A route, and the same for the method CONNECT.

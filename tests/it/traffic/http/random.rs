@@ -61,6 +61,8 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
                 (pick(random, &["GET", "GET", "POST", "PURGE"]), pick(random, &["web", "web", "web:80", "WEB"]));
             let path: String =
                 (0..random.random_range(1..4)).map(|_| format!("/{}", pick(random, &SEGMENTS))).collect();
+            let hides_dots = !path.contains("%2F") && random.random_bool(0.1);
+            let path = if hides_dots { path + pick(random, &["/%2e%2e;/a", "/.%2E;x", "/%2e;/b"]) } else { path };
             let path = path + pick(random, &["", "", "?q=1", "?q=/../"]);
             let value = pick(random, &VALUES);
             let lines: String = value.iter().flat_map(|it| it.split(',')).map(|it| format!("\nX-A: {it}")).collect();
@@ -71,11 +73,12 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
                 answer = connection.ask(&format!("{method} {location}\n{headers}"))?;
             }
             let judged = normal(&path);
-            let is_allowed = rules.iter().any(|rule| rule.allows([method, &judged, host], value));
+            let may_count = |rule: &&Rule| !hides_dots || rule.parts[1].is_none();
+            let is_allowed = rules.iter().filter(may_count).any(|rule| rule.allows([method, &judged, host], value));
             let arrived =
                 answer.body.lines().nth(1).and_then(|line| line.split(' ').nth(1)).filter(|_| answer.status == 200);
             ensure!(
-                if is_allowed { arrived == Some(&judged) } else { answer.status == 403 },
+                if is_allowed { arrived.is_some_and(|it| hides_dots || it == judged) } else { answer.status == 403 },
                 "seed {seed}: {method} {path} {headers:?} is {judged}, allowed: {is_allowed}, under {written:?}: {answer:?}"
             );
             verdicts[usize::from(is_allowed)] += 1;
