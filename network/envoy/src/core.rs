@@ -14,6 +14,7 @@ use crate::delta::Delta;
 use crate::pb::DeltaResponse;
 use crate::resource::{Key, Kind};
 use crate::translate::{Settings, Translation, named_listener};
+use crate::unusable::Unusable;
 
 /// A listener outlives its rows by this much, because the kernel loses them a moment after the table.
 const LINGER: Duration = Duration::from_secs(2);
@@ -31,6 +32,7 @@ pub(crate) struct Core {
     unassigned: BTreeSet<Owner>,
     /// Ports without a row, and when their resources go.
     lingering: BTreeMap<u16, Instant>,
+    unusable: Unusable,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -43,13 +45,14 @@ enum Owner {
 struct Served {
     keys: BTreeSet<Key>,
     assignments: Vec<Assignment>,
+    refused: BTreeSet<Key>,
     problems: Vec<String>,
 }
 
 impl Core {
     pub(crate) fn new(settings: Settings) -> Self {
-        let (delta, rows, served, stale, unassigned, lingering) = Default::default();
-        Self { delta, settings, rows, configs: None, served, stale, unassigned, lingering }
+        let (delta, rows, served, stale, unassigned, lingering, unusable) = Default::default();
+        Self { delta, settings, rows, configs: None, served, stale, unassigned, lingering, unusable }
     }
 
     pub(crate) fn configs(&self) -> Option<&Configs> {
@@ -108,6 +111,10 @@ impl Core {
 
     /// What waits for a Secret that has not been looked for yet, or for its CiliumEnvoyConfig, stays as Envoy has it.
     pub(crate) fn translate(&mut self, secrets: &Snapshot<Secret>, ports: Option<&Ports>) {
+        for key in self.unusable.learn(&self.delta) {
+            let users = self.served.iter().filter(|(_, served)| served.keys.contains(&key));
+            self.stale.extend(users.map(|(owner, _)| owner.clone()));
+        }
         let none = Configs::default();
         for owner in std::mem::take(&mut self.stale) {
             let row = if let Owner::Policy(port) = &owner { self.rows.get(port) } else { None };
@@ -118,14 +125,14 @@ impl Core {
                 continue;
             }
             let (mut made, configs) =
-                (Translation::new(secrets, &self.settings), self.configs.as_ref().unwrap_or(&none));
+                (Translation::new(secrets, &self.settings, &self.unusable), self.configs.as_ref().unwrap_or(&none));
             row.into_iter().for_each(|row| made.add_listener(row, configs));
             if let Owner::Config(name) = &owner
                 && let Some(config) = configs.by_name.get(name)
             {
                 made.add_config(config, &configs.ips, |listener| ports?.get(name, listener));
             }
-            let Translation { resources, assignments, mut problems, .. } = made;
+            let Translation { resources, assignments, refused, mut problems, .. } = made;
             let of_backends = assignments.iter().map(|it| Key(Kind::Endpoints, it.name.clone()));
             let keys: BTreeSet<Key> =
                 resources.iter().map(|resource| resource.key.clone()).chain(of_backends).collect();
@@ -140,9 +147,10 @@ impl Core {
             self.unassigned.remove(&owner);
             self.unassigned.extend((!assignments.is_empty()).then(|| owner.clone()));
             if !keys.is_empty() || !problems.is_empty() {
-                self.served.insert(owner, Served { keys, assignments, problems });
+                self.served.insert(owner, Served { keys, assignments, refused, problems });
             }
         }
+        self.unusable.retain(|key| self.served.values().any(|served| served.refused.contains(key)));
     }
 
     /// Gives clusters their backends. `is_usable` gets whether the cluster keeps its clients' addresses.

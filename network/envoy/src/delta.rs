@@ -147,6 +147,10 @@ impl Delta {
             && session.unsent.iter().all(|key| key.0 == Kind::Secret || session.is_orphan(key))
     }
 
+    pub(crate) fn wanted(&self, key: &Key) -> Option<&Resource> {
+        self.wanted.get(key)
+    }
+
     pub(crate) fn refusals(&self) -> &BTreeMap<Key, String> {
         &self.session.refused
     }

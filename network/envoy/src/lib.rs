@@ -25,6 +25,7 @@ mod process;
 mod resource;
 mod server;
 mod translate;
+mod unusable;
 
 pub use self::core::alarm_of;
 pub use bootstrap::bootstrap;

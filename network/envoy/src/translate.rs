@@ -22,7 +22,8 @@ use crate::Folder;
 use crate::assignment::Assignment;
 use crate::bootstrap::ADMIN;
 use crate::configs::Configs;
-use crate::resource::{Kind, Resource, typed};
+use crate::resource::{Key, Kind, Resource, typed};
+use crate::unusable::Unusable;
 
 const SOL_SOCKET: i64 = 1;
 const SO_MARK: i64 = 36;
@@ -52,6 +53,7 @@ pub struct Settings {
 pub(crate) struct Translation<'a> {
     secrets: &'a Snapshot<Secret>,
     settings: &'a Settings,
+    unusable: &'a Unusable,
     /// The names of its other resources begin with it.
     name: String,
     /// The clusters whose detours the present object needs.
@@ -59,6 +61,8 @@ pub(crate) struct Translation<'a> {
     pub(crate) resources: Vec<Resource>,
     /// The clusters that get backends.
     pub(crate) assignments: Vec<Assignment>,
+    /// The resources that are left out because Envoy has refused them.
+    pub(crate) refused: BTreeSet<Key>,
     /// Why something was left out.
     pub(crate) problems: Vec<String>,
 }
@@ -88,9 +92,9 @@ pub(crate) fn named_listener(row: &PolicyListener) -> Option<&ListenerRef> {
 }
 
 impl<'a> Translation<'a> {
-    pub(crate) fn new(secrets: &'a Snapshot<Secret>, settings: &'a Settings) -> Self {
-        let (name, diverted, resources, assignments, problems) = Default::default();
-        Self { secrets, settings, name, diverted, resources, assignments, problems }
+    pub(crate) fn new(secrets: &'a Snapshot<Secret>, settings: &'a Settings, unusable: &'a Unusable) -> Self {
+        let (name, diverted, resources, assignments, refused, problems) = Default::default();
+        Self { secrets, settings, unusable, name, diverted, resources, assignments, refused, problems }
     }
 
     pub(crate) fn add_listener(&mut self, row: &PolicyListener, configs: &Configs) {

@@ -147,6 +147,10 @@ impl Translation<'_> {
                         named.into_iter().for_each(|used| used.normalises_paths = true);
                     }
                 }
+                // Otherwise an Envoy that starts serves no namespace until this one's server of keys has answered.
+                "JwksAsyncFetch" if !instance.config.name.namespace.is_empty() => {
+                    fields.insert("fast_listener".to_owned(), true.into());
+                }
                 // Inline routes would be refused if they came before their clusters.
                 "RouteConfiguration" => drop(fields.insert("validate_clusters".to_owned(), false.into())),
                 "CommonTlsContext" | "CommonTlsContext.CombinedCertificateValidationContext" => {

@@ -72,7 +72,7 @@ impl Translation<'_> {
         let checked = certificates::check_pair((keys[0].as_ref(), &chain_text), (keys[1].as_ref(), &key_text));
         self.take_if_usable(&tls.secret, checked)?;
         let fields = json!({"tls_certificate": {"certificate_chain": inline(&chain), "private_key": inline(&key)}});
-        Some(self.secret(&tls.secret, &keys.join("+"), fields))
+        self.secret(&tls.secret, &keys.join("+"), fields)
     }
 
     fn authority(&mut self, tls: &TlsSecret) -> Option<Value> {
@@ -81,14 +81,20 @@ impl Translation<'_> {
         let checked = certificates::check_bundle(key.as_ref(), &String::from_utf8_lossy(&bundle));
         self.take_if_usable(&tls.secret, checked)?;
         let fields = json!({"validation_context": {"trusted_ca": inline(&bundle)}});
-        Some(self.secret(&tls.secret, key, fields))
+        self.secret(&tls.secret, key, fields)
     }
 
     /// It is a resource of its own, so that a renewal closes no connection.
-    fn secret(&mut self, secret: &SecretName, keys: &str, fields: Value) -> Value {
+    fn secret(&mut self, secret: &SecretName, keys: &str, fields: Value) -> Option<Value> {
         let name = format!("{}/{secret}/{keys}", self.name);
-        self.add(Resource::new(Kind::Secret, &name, fields));
-        json!({"name": name, "sds_config": from_agent()})
+        let resource = Resource::new(Kind::Secret, &name, fields);
+        if let Some(why) = self.unusable.reason(&resource) {
+            self.problems.push(format!("cannot use the Secret {secret}, which Envoy refuses: {why}"));
+            self.refused.insert(resource.key);
+            return None;
+        }
+        self.add(resource);
+        Some(json!({"name": name, "sds_config": from_agent()}))
     }
 
     /// Envoy would refuse every listener that names a Secret which it cannot use, and a listener may serve many namespaces.

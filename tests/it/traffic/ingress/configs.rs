@@ -149,3 +149,22 @@ pub(crate) fn on_the_hosts_network_warn_of_the_policy_that_they_pass(cluster: &C
         Objects::new(cluster, "few", &[object("cilium.io/v2", "CiliumClusterwideNetworkPolicy", "few", spec)])?;
     cluster.shows("statedb show alarms", WARNING)
 }
+
+/// Regression: an Envoy that started served nobody until this namespace's server of keys had answered.
+pub(crate) fn wait_for_no_keys(cluster: &Cluster) -> Result<()> {
+    let _silent = cluster.near.enter(|| std::net::TcpListener::bind(cluster.near.at(false, 8098)))?;
+    let mut waiting = config("waiting", Some("waiting"), json!({"name": "demo/keys", "type": "EDS"}));
+    let keys =
+        json!({"http_uri": {"uri": "http://keys/", "cluster": "demo/keys", "timeout": "600s"}, "async_fetch": {}});
+    let filter = typed(
+        "extensions.filters.http.jwt_authn.v3.JwtAuthentication",
+        json!({"providers": {"only": {"remote_jwks": keys}}}),
+    );
+    let manager = &mut waiting["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
+    manager["httpFilters"][0] = json!({"name": "jwt", "typed_config": filter});
+    let mut of_keys = service("keys", &json!({"app": "near"}));
+    of_keys["spec"]["ports"] = json!([{"port": 80, "targetPort": 8098}]);
+    let _file = Objects::new(cluster, "waiting", &[service("waiting", &json!({"app": "far"})), of_keys, waiting])?;
+    // A listener that waits for nothing when it is added holds up no start either.
+    gets(&cluster.client, addresses(cluster, "demo/waiting", false, 1)?.cluster_ip, "GET /far", "far").map(drop)
+}

@@ -16,6 +16,14 @@ pub(super) fn secret(name: &str, chain: &str, key: &str) -> Value {
     json!({"apiVersion": "v1", "kind": "Secret", "metadata": {"namespace": "demo", "name": name}, "stringData": data})
 }
 
+/// Our checks pass it, and Envoy's do not.
+fn without_a_name() -> Result<Value> {
+    let line = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /dev/stdout -subj /O=nobody";
+    let both = String::from_utf8(std::process::Command::new("openssl").args(line.split(' ')).output()?.stdout)?;
+    let (key, chain) = both.split_at(both.find("-----BEGIN CERTIFICATE").context("openssl makes no certificate")?);
+    Ok(secret("nameless", chain, key))
+}
+
 /// Each of these mistakes of one namespace harmed the hosts of another.
 pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let folder = tempfile::tempdir()?;
@@ -59,11 +67,15 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let answers = |host| asks(host, "/");
     answers("eu.shop.example")?;
     answers("us.shop.example")?;
-    cluster
-        .shows("statedb show alarms", "Ingress other/thief: eu.shop.example belongs to the older Ingress demo/wide")?;
+    cluster.shows("statedb show alarms", "Ingress other/thief: eu.shop.example belongs to the Ingress demo/wide")?;
     let login = asks("eu.shop.example", "/login")?;
     ensure!(login.starts_with("near"), "another namespace has taken a path: {login}");
     cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
+    objects.push(of_other(without_a_name()?));
+    objects.push(of_other(shared("nameless", "nameless.example", "nameless.example", "nameless")));
+    file.change(&objects)?;
+    cluster.shows("statedb show alarms", "cannot use the Secret other/nameless, which Envoy refuses")?;
+    objects.push(of_other(shared("nameless-too", "www.nameless.example", "www.nameless.example", "nameless")));
     objects.push(of_other(shared("unfit-too", "www.unfit.example", "www.unfit.example", "unfit")));
     objects.push(shared("new", "new.example", "new.example", "good"));
     file.change(&objects)?;
