@@ -2,25 +2,25 @@
 
 mod hosts;
 mod owners;
+mod room;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{EnvoyConfigName, Ingress, IngressPath, NewDefault, PathMatch, SecretName, ServiceName};
+use model::{EnvoyConfigName, Ingress, IngressPath, NewDefault, PathMatch, ServiceName};
 use serde_json::Value;
 
 use self::hosts::{Hosts, Path, Tls};
+pub use self::owners::Holders;
 use self::owners::Owners;
 use crate::listener::Settings;
 use crate::options::words;
-use crate::{Options, Plan, Problem, Served, objects, resources};
+use crate::{Options, Plan, Problem, Served, objects};
 
 const NAME: &str = "cilium-ingress";
 /// Cilium's default for an Ingress of its own on the host's network.
 const HOST_PORT: u16 = 8080;
-/// Limit of the resources of the shared Ingresses, in bytes. An object of Kubernetes may have 1.5 MiB.
-const MAX_SHARED: usize = 1_300_000;
-const NO_ROOM: &str = "it is not served, because older Ingresses fill the shared object: make it dedicated";
+const NO_ROOM: &str = "it is not served, because other Ingresses fill the shared object: make it dedicated";
 
 /// Where two Ingresses want the same, the older one gets it.
 pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Options, own_namespace: &str) {
@@ -43,8 +43,12 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
     let mut host_ports: BTreeMap<u16, String> =
         shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
-    let (has_tls, mut room) = (ingresses.iter().any(|it| is_shared(it) && !it.tls.is_empty()), MAX_SHARED);
-    let mut owners = Owners::default();
+    let mut all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|it| is_shared(it)).collect();
+    let left_out = room::left_out(&all_shared, options);
+    let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
+    all_shared.retain(|ingress| has_room(ingress));
+    let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
+    let mut owners = Owners::new(&all_shared, plan.holders.as_ref());
     for ingress in ingresses {
         let (namespace, name) = (Arc::clone(&ingress.namespace), Arc::clone(&ingress.name));
         let problem = |message| Problem {
@@ -54,13 +58,11 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
             message,
         };
         let service = if let Some(shared) = shared.as_mut().filter(|_| is_shared(ingress)) {
-            let Some(left) = room.checked_sub(size(ingress, has_tls, options)) else {
+            if !has_room(ingress) {
                 plan.problems.push(problem(NO_ROOM.to_owned()));
                 continue;
-            };
-            room = left;
+            }
             let taken = owners.claim(ingress);
-            let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
             plan.problems.extend(taken.iter().map(|(host, owner)| problem(owners::problem(host, owner, is_enforced))));
             let rest =
                 (is_enforced && !taken.is_empty()).then(|| owners::without(ingress, |host| taken.contains_key(host)));
@@ -81,25 +83,21 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
         };
         plan.served.push(Served { namespace, name, service: service.filter(|_| !is_on_host) });
     }
-    if let Some((shared, service)) = shared.zip(shared_service) {
-        let name = EnvoyConfigName { namespace: "".into(), name: NAME.into() };
-        plan.objects.push(config(&name, &shared, &service, options).into());
+    plan.holders = plan.holders.take().map(|_| owners.holders());
+    if let Some((mut shared, service)) = shared.zip(shared_service) {
+        if is_enforced {
+            owners.keep_from_passthrough(&mut shared);
+        }
+        let mut object =
+            config(&EnvoyConfigName { namespace: "".into(), name: NAME.into() }, &shared, &service, options);
+        if let Some(holders) = plan.holders.as_ref().filter(|_| is_enforced) {
+            holders.note_in(&mut object);
+        }
+        plan.objects.push(object.into());
         plan.objects.push(objects::placeholder(&service).into());
         plan.shared_service =
             Some(objects::service(&service, if is_on_host { "ClusterIP" } else { "LoadBalancer" }, [None; 2]));
     }
-}
-
-/// About how many bytes an Ingress adds to a listener. One that ends TLS has all routes once more.
-fn size(ingress: &Ingress, has_tls: bool, options: &Options) -> usize {
-    let mut alone = Hosts::default();
-    if has_tls {
-        alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
-    }
-    let bytes = |hosts: &Hosts| resources::of(&hosts.listener()).0.iter().map(|it| it.to_string().len()).sum::<usize>();
-    let before = bytes(&alone);
-    fill(&mut alone, ingress, options);
-    bytes(&alone) - before
 }
 
 /// Returns what is left out.
@@ -141,12 +139,25 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
     if ingress.settings.is_passthrough {
         return problems;
     }
-    let has_certificate = |host: &Option<String>| {
+    let certificate_of = |host: &Option<String>| {
         let wildcard = host.as_ref().and_then(|host| Some(format!("*.{}", host.split_once('.')?.1)));
-        wanted.iter().any(|(name, _)| name == host || name.is_none() || *name == wildcard)
+        [host, &wildcard, &None]
+            .into_iter()
+            .find_map(|name| wanted.iter().find(|(its, _)| its == name))
+            .map(|(_, tls)| tls)
     };
-    for host in hosts().filter(has_certificate) {
-        listener.owners.entry(host).or_insert_with(|| Arc::clone(&ingress.namespace));
+    for (host, own) in hosts().filter_map(|host| Some((host.clone(), certificate_of(&host)?))) {
+        if listener.owners.contains_key(&host) {
+            continue;
+        }
+        // A host does not depend on the Secret of another namespace, if it has one of its own.
+        let present = host.as_deref().and_then(|name| listener.tls_for(name));
+        if present.is_some_and(|tls| {
+            matches!(tls, Tls::Terminated(secret) if secret.namespace != ingress.namespace) && tls != own
+        }) {
+            listener.tls.insert(host.clone(), own.clone());
+        }
+        listener.owners.insert(host, Arc::clone(&ingress.namespace));
     }
     let mut fallbacks: Vec<_> = hosts().chain([None]).collect();
     fallbacks.sort();
@@ -169,7 +180,7 @@ fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<Strin
                 is_closed: ingress.settings.is_closed,
                 timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
                 needs_tls: ingress.settings.forces_https.unwrap_or(options.enforce_ingress_https)
-                    && has_certificate(host),
+                    && certificate_of(host).is_some(),
             }),
         }
     }

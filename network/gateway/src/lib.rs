@@ -19,7 +19,8 @@ mod resources;
 use model::Service;
 use tables::{RoutingObject, RoutingSpec};
 
-pub use objects::{MANAGED_BY, Plan, Problem, SERVICE_LABEL, Served};
+pub use ingress::Holders;
+pub use objects::{MANAGED_BY, OWN_PERCENT, Plan, Problem, SERVICE_LABEL, Served};
 pub use options::Options;
 
 /// The objects for these. `own_namespace` is that of the shared Service. `earlier` is the last plan with these options, or the default.
@@ -33,6 +34,7 @@ pub fn plan<'a>(
 ) -> Plan {
     let (mut plan, mut ingresses, mut is_default) = (Plan::default(), Vec::new(), false);
     (plan.cache.hasher, plan.cache.earlier) = (earlier.cache.hasher, earlier.cache.made);
+    plan.holders = earlier.holders;
     for object in objects.filter(|_| options.enable_ingress_controller) {
         match &object.spec {
             RoutingSpec::Ingress(ingress) => ingresses.push(&**ingress),

@@ -17,6 +17,9 @@ pub const MANAGED_BY: (&str, &str) = ("app.kubernetes.io/managed-by", "causeway-
 /// The label of the Services of Ingresses.
 pub const SERVICE_LABEL: &str = "cilium.io/ingress";
 
+/// The annotation of a Gateway's object that says how much of it is not for the routes of other namespaces.
+pub const OWN_PERCENT: &str = "causeway/own-percent";
+
 /// What is to be there.
 #[derive(Debug, Default)]
 pub struct Plan {
@@ -27,6 +30,8 @@ pub struct Plan {
     pub problems: Vec<Problem>,
     /// Of the objects of Gateway API.
     pub statuses: Vec<api::Status>,
+    /// Who owns the hosts of the shared Ingresses. `None` where each node plans by itself, and all must come to the same result.
+    pub holders: Option<crate::Holders>,
     /// The Gateways whose objects stay as they are.
     pub(crate) kept: BTreeSet<String>,
     /// The ports of Services that routes have as their parent.

@@ -37,10 +37,24 @@ impl Plan {
             left_out.extend(more);
             listener = build(routes, &left_out);
         }
-        let object = Arc::new(write(&listener));
+        let mut object = write(&listener);
+        if let Place::Gateway(namespace, _) = place {
+            note_own_part(&mut object, &size(&listener), |position| *routes[position].meta.namespace != *namespace);
+        }
+        let object = Arc::new(object);
         self.cache.made.extend(left_out.is_empty().then(|| (name.clone(), (hash, Arc::clone(&object)))));
         left_out.into_iter().for_each(|position| routes[position].leave_out(place, port));
         self.objects.push(object);
+    }
+}
+
+/// So that no tenant can take a shared Gateway beyond the limit of its namespace.
+fn note_own_part(object: &mut Value, Size { total, by_owner }: &Size, is_foreign: impl Fn(usize) -> bool) {
+    let foreign: usize = by_owner.iter().filter(|(position, _)| is_foreign(**position)).map(|(_, bytes)| bytes).sum();
+    let percent = (100 * total.saturating_sub(foreign)).div_ceil(*total.max(&1));
+    // Small objects are not worth the note.
+    if foreign > MAX_BYTES / 100 {
+        object["metadata"]["annotations"][crate::OWN_PERCENT] = percent.to_string().into();
     }
 }
 

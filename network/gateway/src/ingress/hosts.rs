@@ -49,6 +49,12 @@ pub(super) enum Tls {
 }
 
 impl Hosts {
+    /// What a client gets that asks for this name.
+    pub(super) fn tls_for(&self, host: &str) -> Option<&Tls> {
+        let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
+        [Some(host.to_owned()), wildcard, None].iter().find_map(|name| self.tls.get(name))
+    }
+
     pub(super) fn listener(&self) -> Listener {
         let plain =
             Chain { accepts: Accepts::Plain, tls: None, serves: Serves::Requests(INSECURE.to_owned()), owner: None };
@@ -114,10 +120,36 @@ impl Path {
             failure: 500,
         };
         match (is_secure, self.needs_tls) {
-            _ if self.is_closed => vec![route(false, Action::Respond(403))],
+            _ if self.is_closed => {
+                let literal = route(false, Action::Respond(403));
+                let others = self.path.as_ref().and_then(other_spellings).map(|path| {
+                    let matches = Match { headers: literal.matches.headers.clone(), ..Match::path(path) };
+                    Rc::new(Route { matches, action: Action::Respond(403), handling: Arc::default(), owner: 0 })
+                });
+                [literal].into_iter().chain(others).collect()
+            }
             (false, true) => vec![route(false, Action::ToHttps)],
             (false, false) => vec![route(false, to(Protocol::OfClient))],
             (true, _) => vec![route(true, to(Protocol::OfClient)), route(false, to(Protocol::Http1))],
         }
     }
+}
+
+/// What ingress-nginx would guard, too. An open rule for a shorter path may lead to the same backend, which may merge and decode slashes.
+fn other_spellings(path: &PathMatch) -> Option<PathMatch> {
+    const SLASHES: &str = "(/|%2[fF]|%5[cC])+";
+    let loosely = |text: &str| -> String {
+        let spelling = |byte: u8| if byte == b'/' { SLASHES.to_owned() } else { format!(r"\x{byte:02x}") };
+        text.bytes().map(spelling).collect()
+    };
+    let is_literal = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte));
+    let pattern = match path {
+        PathMatch::Prefix(text) if text.is_empty() => return None,
+        PathMatch::Exact(text) => format!("{}(;.*)?", loosely(text)),
+        PathMatch::Prefix(text) => format!("{}(({SLASHES}|;).*)?", loosely(text)),
+        // To ingress-nginx these are prefixes.
+        PathMatch::Expression(pattern) if is_literal(pattern.as_str()) => format!("{}.*", loosely(pattern.as_str())),
+        PathMatch::Expression(pattern) => format!("/*(?:{}).*", pattern.as_str()),
+    };
+    pattern.parse().ok().map(PathMatch::Expression)
 }

@@ -1,24 +1,59 @@
-//! Gives each host name of the shared Ingresses to the namespace of the oldest Ingress that has a rule for it.
+//! Gives each host name of the shared Ingresses to the namespace that serves it, or else to that of the oldest Ingress that would.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::Ingress;
+use serde_json::Value;
+
+use super::hosts::{Hosts, Tls};
 
 /// Of the owner's Ingress: the namespaces that may add rules for its hosts, or `*`.
 const SHARE: &str = "causeway/share-hosts-with";
 
-#[derive(Default)]
+/// Of the shared object. The age of an Ingress does not tell when it got a rule.
+const HOLDERS: &str = "causeway/host-owners";
+
+/// The namespaces that have served the hosts until now.
+#[derive(Debug, Clone, Default)]
+pub struct Holders(BTreeMap<String, String>);
+
 pub(super) struct Owners<'a>(BTreeMap<&'a str, &'a Ingress>);
 
+impl Holders {
+    /// Those that an earlier operator has noted, in any of its objects.
+    pub fn in_objects<'a>(mut objects: impl Iterator<Item = &'a Value>) -> Self {
+        let noted = |object: &'a Value| {
+            object["metadata"]["annotations"][HOLDERS].as_str().filter(|_| object["metadata"]["namespace"].is_null())
+        };
+        Self(objects.find_map(noted).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+    }
+
+    pub(super) fn note_in(&self, object: &mut Value) {
+        object["metadata"]["annotations"][HOLDERS] = serde_json::to_string(&self.0).unwrap_or_default().into();
+    }
+}
+
 impl<'a> Owners<'a> {
+    /// With the hosts that their holders still serve. The oldest Ingress must come first.
+    pub(super) fn new(ingresses: &[&'a Ingress], holders: Option<&Holders>) -> Self {
+        let mut owners = BTreeMap::new();
+        for ingress in ingresses {
+            let is_held =
+                |host: &&str| holders.and_then(|it| it.0.get(*host)).is_some_and(|it| **it == *ingress.namespace);
+            for host in served_by(ingress).into_iter().filter(is_held) {
+                owners.entry(host).or_insert(*ingress);
+            }
+        }
+        Self(owners)
+    }
+
     /// Notes the free hosts of an Ingress, and returns those of other namespaces with their owners. The oldest must come first.
     pub(super) fn claim(&mut self, ingress: &'a Ingress) -> BTreeMap<&'a str, &'a Ingress> {
-        let ruled: BTreeSet<&str> = ingress.paths.iter().filter_map(|path| path.host.as_deref()).collect();
-        let certified = ingress.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str);
-        let named = ruled.iter().copied().chain(certified);
+        let served = served_by(ingress);
+        let named = served.iter().copied().chain(certified_by(ingress));
         let owned = named.filter_map(|host| Some((host, self.owner_of(host)?)));
         let taken = owned.filter(|(_, owner)| !admits(owner, &ingress.namespace)).collect();
-        for host in ruled {
+        for host in served {
             if self.owner_of(host).is_none() {
                 self.0.insert(host, ingress);
             }
@@ -26,10 +61,35 @@ impl<'a> Owners<'a> {
         taken
     }
 
+    pub(super) fn holders(&self) -> Holders {
+        Holders(self.0.iter().map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect())
+    }
+
+    /// Closes TLS for the hosts whose connections another namespace would get by a wider name.
+    pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts) {
+        for (host, owner) in &self.0 {
+            if let Some(Tls::Passed(Some(backend))) = listener.tls_for(host)
+                && !admits(owner, backend.service.namespace())
+            {
+                listener.tls.insert(Some((*host).to_owned()), Tls::Passed(None));
+            }
+        }
+    }
+
     fn owner_of(&self, host: &str) -> Option<&'a Ingress> {
         let wildcard = || self.0.get(format!("*.{}", host.split_once('.')?.1).as_str());
         self.0.get(host).or_else(wildcard).copied()
     }
+}
+
+/// The default backend gets the hosts that have only a certificate. A wildcard there is no more than a certificate.
+fn served_by(ingress: &Ingress) -> BTreeSet<&str> {
+    let by_default = certified_by(ingress).filter(|host| ingress.default_backend.is_some() && !host.starts_with('*'));
+    ingress.paths.iter().filter_map(|path| path.host.as_deref()).chain(by_default).collect()
+}
+
+fn certified_by(ingress: &Ingress) -> impl Iterator<Item = &str> {
+    ingress.tls.iter().flat_map(|tls| &tls.hosts).map(String::as_str)
 }
 
 fn admits(owner: &Ingress, namespace: &str) -> bool {
@@ -42,7 +102,7 @@ pub(super) fn problem(host: &str, owner: &Ingress, is_enforced: bool) -> String 
     let result =
         if is_enforced { "its rules for it have no effect" } else { "newer defaults will ignore its rules for it" };
     format!(
-        "{host} belongs to the older Ingress {}/{}, so {result}: that one can name this namespace in the annotation {SHARE}",
+        "{host} belongs to the Ingress {}/{}, so {result}: that one can name this namespace in the annotation {SHARE}",
         owner.namespace, owner.name
     )
 }

@@ -70,7 +70,8 @@ impl Planner {
             || changed.iter().any(|it| it.row().config().is_none())
         {
             let (routes, balanced) = (given.iter().map(|row| &**row), services.iter().map(|row| &*row.service));
-            let earlier = std::mem::take(&mut self.plan);
+            let mut earlier = std::mem::take(&mut self.plan);
+            earlier.holders.get_or_insert_with(|| gateway::Holders::in_objects(written.iter().map(|row| &row.object)));
             self.plan = gateway::plan(earlier, routes, balanced, (self.gateways.objects(), &known), options, namespace);
             self.statuses = Some(std::mem::take(&mut self.plan.statuses));
             self.incomplete_since = (!known.is_complete()).then(|| self.incomplete_since.unwrap_or_else(runtime::now));

@@ -56,6 +56,8 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     }
     if config.tenant.is_empty() && value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1 {
         config.tenant = config.services.first().map_or("", |first| first.service.namespace()).into();
+        let own = value["metadata"]["annotations"][gateway::OWN_PERCENT].as_str().and_then(|text| text.parse().ok());
+        config.memory = (config.memory / 100).saturating_mul(own.unwrap_or(100));
     }
     // Each family has a copy.
     config.memory = config.memory.saturating_mul(1 + usize::from(config.keeps_source));

@@ -11,7 +11,7 @@ use crate::{Refused, Remark};
 const PREFIXES: [&str; 2] = ["ingress.cilium.io/", "io.cilium.ingress/"];
 /// Envoy refuses routes with a time that it cannot count.
 const MAX_TIMEOUT: Duration = Duration::from_hours(365 * 24);
-const NGINX: &str = "nginx.ingress.kubernetes.io/";
+const NGINX: [&str; 2] = ["nginx.ingress.kubernetes.io/", "ingress.kubernetes.io/"];
 /// Those that keep clients out.
 const NGINX_GUARDS: [&str; 6] = [
     "auth-url",
@@ -21,6 +21,8 @@ const NGINX_GUARDS: [&str; 6] = [
     "allowlist-source-range",
     "denylist-source-range",
 ];
+/// The directives that keep clients out, in an annotation that ends in `-snippet`.
+const GUARDING_DIRECTIVES: [&str; 6] = ["deny ", "auth_", "internal;", "return 401", "return 403", "return 404"];
 /// Names those of them without which the Ingress may be served.
 const WAIVE: &str = "causeway/waive";
 
@@ -34,14 +36,14 @@ pub(super) fn parse(
     let mut remark =
         |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
     let is_waived = |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|it| it.trim() == name));
-    let guard = NGINX_GUARDS.into_iter().find(|name| all.contains_key(&format!("{NGINX}{name}")) && !is_waived(name));
-    if let Some(name) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
+    let guard = all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(name))?)));
+    if let Some((key, name)) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
         settings.is_closed = true;
         let rule = format!(
             "Causeway lacks this, so all requests get 403. To serve EVERYBODY, add the annotation `{WAIVE}: {name}`"
         );
-        remark(&format!("{NGINX}{name}"), &rule);
-    } else if let Some(key) = all.keys().find(|key| key.starts_with(NGINX)) {
+        remark(key, &rule);
+    } else if let Some(key) = guard.map(|(key, _)| key).or_else(|| all.keys().find(|key| key.starts_with(NGINX[0]))) {
         remark(key, "the annotations of ingress-nginx have no effect, also those that restrict access");
     }
     let ours = PREFIXES
@@ -77,4 +79,11 @@ pub(super) fn parse(
         }
     }
     Ok(settings)
+}
+
+/// The name of an annotation, if it keeps clients out.
+fn guard_in<'a>(key: &'a str, value: &str) -> Option<&'a str> {
+    let name = NGINX.iter().find_map(|prefix| key.strip_prefix(prefix))?;
+    let has_directive = name.ends_with("-snippet") && GUARDING_DIRECTIVES.iter().any(|it| value.contains(it));
+    (has_directive || NGINX_GUARDS.contains(&name)).then_some(name)
 }

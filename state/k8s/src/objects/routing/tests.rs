@@ -1,3 +1,5 @@
+mod tenants;
+
 use serde_json::json;
 
 use super::*;
@@ -27,6 +29,10 @@ fn verdict(object: &Value, options: &ParseOptions) -> Verdict {
 
 /// The plan for some objects. Each object of it must be valid.
 fn plan(objects: &[Value], options: &ParseOptions) -> gateway::Plan {
+    plan_after(gateway::Plan::default(), objects, options)
+}
+
+fn plan_after(earlier: gateway::Plan, objects: &[Value], options: &ParseOptions) -> gateway::Plan {
     let row = |object| match verdict(object, options) {
         Verdict::Taken(object, _) => {
             if let Object::Routing(row) = *object {
@@ -40,7 +46,7 @@ fn plan(objects: &[Value], options: &ParseOptions) -> gateway::Plan {
     let rows: Vec<_> = objects.iter().filter_map(row).collect();
     let lookup = crate::generated::InDirectory { given: &crate::Objects::new(), derived: None };
     let plan = gateway::plan(
-        Default::default(),
+        earlier,
         rows.iter(),
         [].into_iter(),
         (Vec::new(), &lookup),
