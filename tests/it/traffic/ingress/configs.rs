@@ -152,7 +152,8 @@ pub(crate) fn on_the_hosts_network_warn_of_the_policy_that_they_pass(cluster: &C
 
 /// Regression: an Envoy that started served nobody until this namespace's server of keys had answered.
 pub(crate) fn wait_for_no_keys(cluster: &Cluster) -> Result<()> {
-    let _silent = cluster.near.enter(|| std::net::TcpListener::bind(cluster.near.at(false, 8098)))?;
+    let near = &cluster.near;
+    let _silent = near.enter(|| std::net::TcpListener::bind(near.at(false, 8098)))?;
     let mut waiting = config("waiting", Some("waiting"), json!({"name": "demo/keys", "type": "EDS"}));
     let keys =
         json!({"http_uri": {"uri": "http://keys/", "cluster": "demo/keys", "timeout": "600s"}, "async_fetch": {}});

@@ -90,7 +90,7 @@ fn a_guarded_path_is_closed_in_every_spelling() {
         let closes = |path: &str| {
             let denials = routes.iter().filter(|route| route["direct_response"]["status"] == 403);
             let mut patterns = denials.filter_map(|route| route["match"]["safe_regex"]["regex"].as_str());
-            patterns.any(|pattern| pattern.parse::<model::HttpPattern>().unwrap().matches(path))
+            patterns.any(|pattern| regex::Regex::new(&format!("^(?:{pattern})$")).unwrap().is_match(path))
         };
         assert!(["/a/users", "//a/users", "/a%2fusers", "/a;x"].into_iter().all(closes), "{key}: {routes:?}");
         assert!(!closes("/b/a"), "{key}");
