@@ -95,7 +95,7 @@ mod tests {
         let told = |back: &[(&str, &str)]| interruptions(&Options::default(), &options(back)).concat();
         let encrypts = ("enable-wireguard", "true");
         let spares_beta = ("encryption-clear-clusters", "beta");
-        assert!(told(&[encrypts]).contains("cuts off the clusters"));
+        assert!(told(&[encrypts]).contains("may cut off the nodes"));
         assert!(told(&[encrypts, spares_beta, (STRICT[1], "true")]).starts_with("Strict mode"));
         assert!(told(&[("tunnel-protocol", "geneve")]).contains("Geneve"));
         assert_eq!(told(&[encrypts, spares_beta, (STRICT[1], "false"), ("enable-hubble", "true")]), "");
