@@ -215,7 +215,7 @@ mod tests {
         let listed = of_chart(Defaults::V0_3, Defaults::NEWEST, &given).unwrap();
         assert_eq!(
             beginnings(&listed),
-            ["admissionPolicies.enabled", "clustermesh.apiserver.tls.auto.method", "values"]
+            ["admissionPolicies.enabled", "clustermesh.apiserver.tls.auto.method", "store.users.perNode", "values"]
         );
         assert!(beginnings(&of_chart(Defaults::V0_2, Defaults::V0_3, &given).unwrap()).contains(&"store.members"));
     }

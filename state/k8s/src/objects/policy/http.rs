@@ -66,7 +66,7 @@ pub(super) fn secret(
         SecretUse::Header => false,
         SecretUse::Tls => context.options.gateway.as_ref().is_none_or(|options| options.is_shared(&secret)),
     };
-    if !model::may_refer(&context.namespace, &secret.namespace, is_shared) {
+    if !model::may_refer(context.namespace, &secret.namespace, is_shared) {
         let rule = match purpose {
             SecretUse::Header => "only a clusterwide policy may take a header from a Secret of another namespace",
             SecretUse::Tls => {
