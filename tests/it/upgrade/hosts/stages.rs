@@ -96,8 +96,8 @@ pub(super) fn all_go_back(scene: &Scene) -> Result<()> {
     // The package keeps the applied policies of a host whose preparation was forgotten.
     let forgotten = (is_0_2 && scene.features == Features::Native).then_some("a2");
     for name in backwards.iter().filter(|name| Some(**name) != forgotten) {
-        let said = scene.hosts.host(name)?.run(&format!("{command} {}", if is_0_2 { "--force" } else { "" }))?;
-        ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
+        let run = |words: &str| scene.hosts.host(name)?.run(&format!("causeway prepare-downgrade {words}"));
+        scene.release.prepare(scene.features == Features::Tunnel, run)?;
     }
     if is_0_2 {
         a_policy_that_the_agent_has_missed_is_kept(scene)?;

@@ -65,9 +65,9 @@ pub(super) fn both_go_back(scene: &Scene) -> Result<()> {
     let is_0_2 = scene.release == V0_2;
     for cluster in scene.stage().clusters() {
         let name = &cluster.plan.name;
-        let force = if is_0_2 { "--force" } else { "" };
-        let said = scene.causeway(cluster, &format!("prepare-downgrade {} {force}", scene.release.version))?;
-        ensure!(said.contains(if is_0_2 { "may be reset" } else { "Nothing is lost" }), "{said}");
+        let encrypts = scene.settings[name].options["enable-wireguard"] == "true";
+        let said =
+            scene.release.prepare(encrypts, |words| scene.causeway(cluster, &format!("prepare-downgrade {words}")))?;
         roll_out(cluster)?;
         scene.probes.expect_no_fault(&format!("the preparation of {name}"))?;
         if name == "east" {
