@@ -25,5 +25,5 @@ pub(super) fn its_pods_are_not_exported(hosts: &Hosts) -> Result<()> {
     says(b1, exported, |keys| keys.contains("app=hidden") && keys.contains(r#""hidden""#))?;
     declare(false)?;
     says(b1, exported, |keys| !keys.contains("hidden"))?;
-    a1.run("causeway endpoint delete vault/hidden; causeway endpoint delete default/shown").map(drop)
+    a1.run("causeway endpoint delete vault/hidden; causeway endpoint delete default/shown; causeway delete namespace vault").map(drop)
 }
