@@ -1,5 +1,6 @@
 //! The ways of a connection to Envoy, and from there to its server.
 
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::net::SocketAddr;
 
@@ -154,13 +155,20 @@ pub(crate) fn the_servers_connection_ends_with_the_clients(cluster: &Cluster) ->
     let (_server, to) = (serve(near, "near")?, near.at(false, PORT));
     let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[paths("/public.*")])])?;
     let mut staying = until(client, to, "GET /admin", 403)?;
+    let open = || -> Result<BTreeSet<String>> {
+        let lines = near.run(&format!("ss -Htn state established sport {PORT}"))?;
+        Ok(lines.lines().filter_map(|line| line.split_whitespace().last()).map(str::to_owned).collect())
+    };
+    // A new rule resets earlier connections only at their client, and `until` may have made one.
+    let earlier = open()?;
     expect(&mut staying, "GET /public", 200)?;
+    ensure!(!open()?.is_subset(&earlier), "control: the server has no new connection");
     for _ in 0..3 {
         expect(&mut Client::connect(&client.netns, to)?, "GET /public", 200)?;
     }
-    wait_until("the server has no connection", SETTLE, || {
-        let open = near.run(&format!("ss -Htn state established sport {PORT}"))?;
-        ensure!(open.trim().is_empty(), "{open}");
+    wait_until("the server has no connection of Envoy", SETTLE, || {
+        let open = open()?;
+        ensure!(open.is_subset(&earlier), "{open:?}");
         Ok(())
     })?;
     expect(&mut staying, "GET /public", 200).map(drop)
