@@ -2,6 +2,13 @@
 
 use std::fmt;
 
+/// The headers whose lines Envoy makes into one as it reads them, beside its own `x-envoy-*`. It lists them when it starts.
+const KEPT_AS_ONE: &str = "accept accept-encoding access-control-request-headers access-control-request-method \
+    access-control-request-private-network authentication authorization cache-control cdn-loop content-encoding content-type \
+    grpc-accept-encoding grpc-timeout if-match if-modified-since if-none-match if-range if-unmodified-since origin pragma proxy-status \
+    referer user-agent via x-client-trace-id x-forwarded-client-cert x-forwarded-for x-forwarded-host x-forwarded-port \
+    x-forwarded-proto x-request-id";
+
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct HttpRequest {
     pub method: String,
@@ -55,7 +62,11 @@ impl HttpRequest {
             return Some(self.host.clone());
         }
         let values = self.headers.iter().filter(|(other, _)| other.eq_ignore_ascii_case(name));
-        values.map(|(_, value)| value.clone()).reduce(|list, value| format!("{list},{value}"))
+        let is_kept_as_one = KEPT_AS_ONE.split(' ').any(|known| known.eq_ignore_ascii_case(name));
+        // Empty first lines of those reach neither the rules nor the server.
+        let append =
+            |list: String, value| if list.is_empty() && is_kept_as_one { value } else { format!("{list},{value}") };
+        values.map(|(_, value)| value.clone()).reduce(append)
     }
 }
 
@@ -86,6 +97,14 @@ impl fmt::Display for HttpRequest {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn an_empty_first_line_counts_only_where_the_server_gets_it() {
+        for (name, judged) in [("Authorization", "a"), ("X-Tenant", ",a")] {
+            let headers = ["", "a"].map(|value| (name.to_owned(), value.to_owned())).into();
+            assert_eq!(HttpRequest { headers, ..HttpRequest::default() }.header(name).unwrap(), judged);
+        }
+    }
 
     #[test]
     fn other_spellings_of_a_path_become_one() {

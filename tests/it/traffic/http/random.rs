@@ -30,7 +30,10 @@ const SEGMENTS: [&str; 14] =
     ["a", "a", "b", "A", "a.b", "", ".", "..", "%2e%2E", "%61", "a%2Fb", "a\\b", "{id}", "..;"];
 
 /// Of the header. Each part of a list is sent as a line of its own.
-const VALUES: [Option<&str>; 8] = [None, None, Some("1"), Some("1"), Some("2"), Some("2,1"), Some("1,2"), Some("1,1")];
+const VALUES: [Option<&str>; 9] =
+    [None, None, Some("1"), Some("1"), Some("2"), Some("2,1"), Some("1,2"), Some("1,1"), Some(",1")];
+/// Envoy makes one line of the second as it reads it, and so loses an empty first one.
+const NAMES: [&str; 2] = ["X-A", "Authorization"];
 
 struct Rule {
     parts: [Option<Pattern>; 3],
@@ -48,8 +51,10 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
     for seed in 0..if crate::is_long() { 200 } else { 12 } {
         let random = &mut SmallRng::seed_from_u64(seed);
         let rules: Vec<Rule> = (0..random.random_range(1..4)).map(|_| rule(random)).collect();
+        let name = NAMES[seed as usize % NAMES.len()];
         let marker = format!("/seed/{seed}");
-        let written: Vec<_> = rules.iter().map(written).chain([json!({"path": marker, "method": "LOCK"})]).collect();
+        let written: Vec<_> =
+            rules.iter().map(|rule| written(rule, name)).chain([json!({"path": marker, "method": "LOCK"})]).collect();
         let specs = [spec("app=near", "ingress", &[allow(&json!(written))])];
         policy.change(&specs)?;
         let mut connection = until(client, near.at(false, PORT), &format!("LOCK {marker}"), 200)?;
@@ -65,7 +70,9 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
             let path = if hides_dots { path + pick(random, &["/%2e%2e;/a", "/.%2E;x", "/%2e;/b"]) } else { path };
             let path = path + pick(random, &["", "", "?q=1", "?q=/../"]);
             let value = pick(random, &VALUES);
-            let lines: String = value.iter().flat_map(|it| it.split(',')).map(|it| format!("\nX-A: {it}")).collect();
+            let lines: String =
+                value.iter().flat_map(|list| list.split(',')).map(|part| format!("\n{name}: {part}")).collect();
+            let value = value.map(|list| if name == NAMES[1] { list.trim_start_matches(',') } else { list });
             let headers = format!("host: {host}\ncontent-length: 0{lines}");
             let mut answer = connection.ask(&format!("{method} {path}\n{headers}"))?;
             if answer.status == 307 {
@@ -83,7 +90,7 @@ pub(crate) fn get_the_same_verdicts(cluster: &Cluster) -> Result<()> {
             );
             verdicts[usize::from(is_allowed)] += 1;
             let http =
-                json!({"method": method, "path": path, "host": host, "headers": value.map(|it| json!({"x-a": it}))});
+                json!({"method": method, "path": path, "host": host, "headers": value.map(|it| json!({name: it}))});
             let expect = if is_allowed { "allowed" } else { "denied" };
             cases
                 .push(json!({"from": "demo/client", "to": "demo/near", "port": PORT, "http": http, "verdict": expect}));
@@ -113,9 +120,11 @@ fn rule(random: &mut SmallRng) -> Rule {
     Rule { parts, header: pick(random, &[None, None, None, Some(None), Some(Some("1"))]) }
 }
 
-fn written(rule: &Rule) -> Value {
+fn written(rule: &Rule, name: &str) -> Value {
     let [method, path, host] = rule.parts.map(|part| part.map(|(text, _)| text));
-    let headers = rule.header.map(|value| [value.map_or("x-a".to_owned(), |value| format!("x-A: {value}"))]);
+    let headers = rule
+        .header
+        .map(|value| [value.map_or(name.to_lowercase(), |value| format!("{}: {value}", name.to_uppercase()))]);
     json!({"method": method, "path": path, "host": host, "headers": headers})
 }
 
