@@ -10,6 +10,7 @@
 
 pub mod api;
 mod balancing;
+mod fair_share;
 mod ingress;
 mod listener;
 mod objects;

@@ -1,6 +1,6 @@
 //! Leaves routes out until the listener of a port fits into one object, which is made only if the listener has changed.
 
-use std::collections::{BTreeMap, BTreeSet, BinaryHeap};
+use std::collections::BTreeSet;
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
@@ -9,15 +9,12 @@ use serde_json::Value;
 
 use super::attach::{Attached, Place};
 use crate::Plan;
+use crate::fair_share::{self, MAX_BYTES, Part};
 use crate::listener::Listener;
 use crate::resources::{Size, size};
 
-/// An object of Kubernetes may have 1.5 MiB.
-const MAX_BYTES: usize = 1_300_000;
-
 impl Plan {
-    /// Adds the object that `write` makes of a listener. `build` gets the positions of the routes to leave out. The namespace that
-    /// takes the most loses its youngest ones, so that one tenant cannot push out another.
+    /// Adds the object that `write` makes of a listener. `build` gets the positions of the routes to leave out.
     pub(super) fn add_port(
         &mut self,
         name: &EnvoyConfigName,
@@ -59,19 +56,10 @@ fn note_own_part(object: &mut Value, Size { total, by_owner }: &Size, is_foreign
 }
 
 fn excess(Size { total, by_owner }: &Size, routes: &[Attached<'_>]) -> Vec<usize> {
-    let (mut excess, mut left_out) = (total.saturating_sub(MAX_BYTES), Vec::new());
-    let mut by_namespace: BTreeMap<&str, (usize, Vec<usize>)> = BTreeMap::new();
-    for (position, bytes) in by_owner.iter().filter(|_| excess > 0) {
-        let (sum, positions) = by_namespace.entry(&routes[*position].meta.namespace).or_default();
-        *sum += bytes;
-        positions.push(*position);
-    }
-    let mut largest: BinaryHeap<_> = by_namespace.into_values().collect();
-    while let Some((sum, mut positions)) = largest.pop().filter(|_| excess > 0) {
-        let Some(youngest) = positions.pop() else { continue };
-        excess = excess.saturating_sub(by_owner[&youngest]);
-        left_out.push(youngest);
-        largest.push((sum - by_owner[&youngest], positions));
-    }
-    left_out
+    let parts = by_owner.iter().map(|(&position, &bytes)| Part {
+        position,
+        namespace: &routes[position].meta.namespace,
+        bytes,
+    });
+    fair_share::left_out(*total, parts)
 }

@@ -200,6 +200,28 @@ fn a_tenant_that_fills_a_port_loses_its_own_routes() {
     }
 }
 
+/// Otherwise a tenant could take the Gateway beyond the limit of its namespace, and so close it for all.
+#[test]
+fn a_gateway_is_not_charged_for_the_routes_of_other_namespaces() {
+    let header = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "x".repeat(4000)}]}}]);
+    let options = options(|_| {});
+    let memory = |object: &Arc<Value>| match parse(&Document::of_api(Value::clone(object)), &options).1 {
+        Verdict::Taken(object, _) => match *object {
+            Object::Routing(row) => row.config().map(|config| config.memory),
+            _ => None,
+        },
+        _ => None,
+    };
+    let charged_with_routes_of = |namespace| -> usize {
+        let spec = |number| json!({"hostnames": [format!("g{number}.shop.example")], "rules": [{"filters": header}]});
+        let mut values = objects_of("http");
+        values.extend((0..100).map(|number| route(namespace, &format!("r{number}"), spec(number))));
+        plan_of(&values, &options).0.objects.iter().filter_map(memory).sum()
+    };
+    let [own, foreign] = ["default", "tenant"].map(charged_with_routes_of);
+    assert!(foreign < own / 5, "{foreign} and {own}");
+}
+
 #[test]
 fn a_port_has_room_for_a_thousand_routes_with_a_service_each() {
     let mut values = objects_of("http");
