@@ -55,10 +55,10 @@ impl Prober {
         let path = health::examine(Target { host: ip, endpoint }, source, pod.as_deref(), self.options).await;
         let health::Path { host, is_agent_stopped, overlay, is_tunnel_heard, pod, pod_to_host, host_to_pod, mtu_limit } =
             path;
-        let conflict = own.conflict_with(node).map(|it| api::Conflict {
-            advice: it.advice().to_owned(),
-            ours: it.ours,
-            theirs: it.theirs,
+        let conflict = own.conflict_with(node).map(|conflict| api::Conflict {
+            advice: conflict.advice().to_owned(),
+            ours: conflict.ours,
+            theirs: conflict.theirs,
         });
         let (cluster, node) = (node.cluster.to_string(), node.name.to_string());
         Some(PeerPath {

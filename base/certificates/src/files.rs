@@ -109,9 +109,10 @@ impl Pair {
 pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &str)) -> Result<(), CertificateError> {
     let (chain, key_der) = (certificates(cert, cert_text)?, private_key(key, key_text)?);
     let leaf = parse(cert, &chain[0])?;
-    let unusable = |why: &str| {
-        let (subject, why) = (leaf.subject().to_string(), why.to_owned());
-        CertificateError::Unusable { path: cert.to_owned(), subject, why }
+    let unusable = |why: &str| CertificateError::Unusable {
+        path: cert.to_owned(),
+        subject: leaf.subject().to_string(),
+        why: why.to_owned(),
     };
     let public = leaf.public_key().parsed().map_err(|_| unusable("its public key is damaged"))?;
     let public_part = match &public {
@@ -124,7 +125,7 @@ pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &st
         _ => None,
     };
     // Private keys repeat their public part, which tells enough of those that cannot be loaded here.
-    let repeats = |part: &[u8]| key_der.secret_der().windows(part.len().max(1)).any(|it| it == part);
+    let repeats = |part: &[u8]| key_der.secret_der().windows(part.len().max(1)).any(|window| window == part);
     let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der.clone_key());
     let is_mismatch = match signer {
         Ok(signer) => signer.public_key().is_some_and(|of_key| *of_key != *leaf.public_key().raw),

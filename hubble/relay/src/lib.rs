@@ -61,7 +61,8 @@ pub async fn start(process: &Process, args: &Args) -> Result<std::net::SocketAdd
     if let Some(address) = args.ui_listen_address.0 {
         let listener = bind(address).await.context("serve the web page: give another --ui-listen-address, or `off`")?;
         let routes = |hosts| hubble_web::routes(Arc::<observer::Observer>::clone(&observer), &args.ui_base_path, hosts);
-        let (local, remote) = (routes(Hosts::Loopback), routes(Hosts::Any));
+        let local = routes(Hosts::Loopback);
+        let remote = routes(Hosts::Any);
         // `kubectl port-forward` and SSH bring a browser's connection to loopback, wherever the page listens.
         let for_client = move |client: Option<IpAddr>| {
             let is_local = client.is_some_and(|ip| ip.to_canonical().is_loopback());

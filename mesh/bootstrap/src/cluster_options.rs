@@ -16,7 +16,8 @@ pub async fn cluster_options(
     cluster: &ClusterName,
     agent: &BTreeMap<String, String>,
 ) -> Result<ClusterOptions> {
-    let (key, own) = (wire::own::options_key(cluster), ClusterOptions::of_agent(agent));
+    let key = wire::own::options_key(cluster);
+    let own = ClusterOptions::of_agent(agent);
     let mut read = store.range(Range::key(key.clone())).await.context("read the cluster's options")?;
     let Some(kv) = read.kvs.pop() else { return Ok(own) };
     let kept: ClusterOptions = String::from_utf8_lossy(&kv.value).parse().with_context(|| format!("delete {key}"))?;

@@ -51,7 +51,7 @@ pub(crate) async fn run(encryption: Encryption, nodes: Reader<NodeRow>, alarms: 
 async fn removal(encryption: &Encryption) {
     loop {
         runtime::sleep(LOOK).await;
-        if encryption.reconciler.try_lock().is_some_and(|mut reconciler| reconciler.has_lost_something()) {
+        if encryption.reconciler.try_lock().is_some_and(|mut reconciler| reconciler.note_removals()) {
             return;
         }
     }

@@ -99,16 +99,16 @@ impl Reconciler {
     }
 
     /// Whether somebody has removed something from the kernel. The next round then compares everything.
-    pub(crate) fn has_lost_something(&mut self) -> bool {
+    pub(crate) fn note_removals(&mut self) -> bool {
         let has_lost = self.removals.take();
         self.compared.take_if(|_| has_lost);
         has_lost
     }
 
     pub(crate) fn round(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) -> Result<()> {
-        let has_lost_something = self.has_lost_something();
+        self.note_removals();
         let has_other_ports = self.config.store_ports.has_changed().unwrap_or_default();
-        let compared = self.compared.take().filter(|at| now - *at < COMPARE && !has_lost_something && !has_other_ports);
+        let compared = self.compared.take().filter(|at| now - *at < COMPARE && !has_other_ports);
         if compared.is_none() {
             self.read_kernel()?;
         }

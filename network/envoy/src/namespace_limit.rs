@@ -25,7 +25,7 @@ impl NamespaceLimit {
     ) -> Vec<(EnvoyConfigName, String)> {
         let Self { mebibytes, is_enforced } = self;
         let mut in_order: Vec<_> =
-            configs.by_name.values().filter(|it| mebibytes > 0 && !it.tenant.is_empty()).collect();
+            configs.by_name.values().filter(|config| mebibytes > 0 && !config.tenant.is_empty()).collect();
         in_order.sort_by_key(|config| !is_served(config));
         let mut room: BTreeMap<&str, usize> = BTreeMap::new();
         let mut beyond = Vec::new();

@@ -43,7 +43,7 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
     let mut host_ports: BTreeMap<u16, String> =
         shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
-    let mut all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|it| is_shared(it)).collect();
+    let mut all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
     let left_out = room::left_out(&all_shared, options);
     let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
     all_shared.retain(|ingress| has_room(ingress));

@@ -49,10 +49,10 @@ fn check_fields(message: &str, fields: &Fields) -> Result<(), String> {
     for (field, value) in fields.iter().filter(|(field, _)| *field != "@type") {
         let rule = match ALLOWED.get(&(message, field.as_str())) {
             None => "is allowed only".to_owned(),
-            Some(Bound::AtMost(most)) if number(value).is_none_or(|it| it > *most) => {
+            Some(Bound::AtMost(most)) if number(value).is_none_or(|given| given > *most) => {
                 format!("may be at most {most}, except")
             }
-            Some(Bound::SecondsAtLeast(least)) if number(value).is_none_or(|it| it < *least) => {
+            Some(Bound::SecondsAtLeast(least)) if number(value).is_none_or(|given| given < *least) => {
                 format!("must be at least {least}s, except")
             }
             Some(_) => continue,

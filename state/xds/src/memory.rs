@@ -17,7 +17,7 @@ const MAGLEV_SIZE: f64 = 65_537.0;
 
 /// In bytes. `json_len` is the length of the resources' text.
 pub fn memory_of(resources: &[Value], json_len: usize) -> usize {
-    let of_kind = |kind| resources.iter().filter(move |it| Kind::of(it) == Some(kind));
+    let of_kind = |kind| resources.iter().filter(move |resource| Kind::of(resource) == Some(kind));
     let clusters = of_kind(Kind::Cluster).map(|cluster| table(cluster).saturating_add(CLUSTER));
     let listeners = of_kind(Kind::Listener).count();
     // Each listener gets a copy of the routes that it names.

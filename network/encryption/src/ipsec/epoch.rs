@@ -72,7 +72,8 @@ impl Epoch {
     }
 
     fn save(&self) -> Result<()> {
-        let (path, text) = (self.used_file(), self.used.iter().map(line).collect::<String>());
+        let path = self.used_file();
+        let text: String = self.used.iter().map(line).collect();
         atomic_file::write(&path, &text, atomic_file::PUBLIC).with_context(|| format!("write {}", path.display()))
     }
 

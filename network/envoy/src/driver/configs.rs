@@ -88,14 +88,20 @@ impl Follower {
             ips: node.ingress_ips().collect(),
         };
         // The ports outlive the agent.
-        let has_port =
-            |config: &EnvoyConfig| config.listeners.iter().any(|it| self.inputs.ports.get(&config.name, it).is_some());
+        let has_port = |config: &EnvoyConfig| {
+            config.listeners.iter().any(|listener| self.inputs.ports.get(&config.name, listener).is_some())
+        };
         let is_served = |config: &EnvoyConfig| match core.configs() {
             Some(served) => served.by_name.contains_key(&config.name),
             None => has_port(config),
         };
         self.beyond_limit = self.inputs.namespace_limit.apply(&mut configs, is_served);
-        self.on_host = configs.by_name.values().filter(|it| it.listens_on_host).map(|it| it.name.clone()).collect();
+        self.on_host = configs
+            .by_name
+            .values()
+            .filter(|config| config.listens_on_host)
+            .map(|config| config.name.clone())
+            .collect();
         self.inputs.ports.assign(&configs);
         core.handle_configs(configs);
         self.node = Some(node);

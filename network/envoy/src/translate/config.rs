@@ -74,7 +74,7 @@ impl Translation<'_> {
             }
             self.push(kind, &own, resource);
             // Each listener has routes of its own, so that it is known which ones Envoy will ask for.
-            for mut table in all.iter().filter(|it| Kind::of(it) == Some(Kind::Routes)).cloned() {
+            for mut table in all.iter().filter(|resource| Kind::of(resource) == Some(Kind::Routes)).cloned() {
                 let name = table["name"].as_str().unwrap_or_default().to_owned();
                 let mut uses = routes.iter().filter(|used| used.name == name).peekable();
                 if uses.peek().is_none() {
@@ -94,7 +94,7 @@ impl Translation<'_> {
         let detours =
             Detours { folder: &self.settings.folder.0, mark: instance.mark, ports_of_pods: instance.ports_of_pods };
         let diverted = std::mem::take(&mut self.diverted);
-        for definition in all.iter().filter(|it| Kind::of(it) == Some(Kind::Cluster)) {
+        for definition in all.iter().filter(|resource| Kind::of(resource) == Some(Kind::Cluster)) {
             let cluster = format!("{}/{}", self.name, definition["name"].as_str().unwrap_or_default());
             if diverted.contains(&cluster) {
                 self.resources.extend(detours.resources(&cluster, definition));
@@ -141,7 +141,7 @@ impl Translation<'_> {
                     if self.settings.logs {
                         list(fields, "access_log").push(access_log::of_config(direction));
                     }
-                    if fields.get("normalize_path").is_some_and(|it| it == true) {
+                    if fields.get("normalize_path").is_some_and(|value| value == true) {
                         fields.get_mut("route_config").into_iter().for_each(dot_segments::refuse_in);
                         let named = routes.last_mut().filter(|_| fields.contains_key("rds"));
                         named.into_iter().for_each(|used| used.normalises_paths = true);

@@ -38,8 +38,9 @@ impl<'a> Owners<'a> {
     pub(super) fn new(ingresses: &[&'a Ingress], holders: Option<&Holders>) -> Self {
         let mut owners = BTreeMap::new();
         for ingress in ingresses {
-            let is_held =
-                |host: &&str| holders.and_then(|it| it.0.get(*host)).is_some_and(|it| **it == *ingress.namespace);
+            let is_held = |host: &&str| {
+                holders.and_then(|holders| holders.0.get(*host)).is_some_and(|holder| **holder == *ingress.namespace)
+            };
             for host in served_by(ingress).into_iter().filter(is_held) {
                 owners.entry(host).or_insert(*ingress);
             }

@@ -35,7 +35,8 @@ pub(super) fn parse(
     let path = |key: &str| format!("metadata.annotations[{key:?}]");
     let mut remark =
         |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
-    let is_waived = |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|it| it.trim() == name));
+    let is_waived =
+        |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|waived| waived.trim() == name));
     let guard = all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(name))?)));
     if let Some((key, name)) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
         settings.is_closed = true;
@@ -84,6 +85,7 @@ pub(super) fn parse(
 /// The name of an annotation, if it keeps clients out.
 fn guard_in<'a>(key: &'a str, value: &str) -> Option<&'a str> {
     let name = NGINX.iter().find_map(|prefix| key.strip_prefix(prefix))?;
-    let has_directive = name.ends_with("-snippet") && GUARDING_DIRECTIVES.iter().any(|it| value.contains(it));
+    let has_directive =
+        name.ends_with("-snippet") && GUARDING_DIRECTIVES.iter().any(|directive| value.contains(directive));
     (has_directive || NGINX_GUARDS.contains(&name)).then_some(name)
 }

@@ -13,8 +13,9 @@ use serde_json::{Value, json};
 
 use super::{REQUESTS, SIGNER};
 
-/// The shortest and the longest time between two looks at the request.
-const POLL: (Duration, Duration) = (Duration::from_millis(200), Duration::from_secs(3));
+/// Between two looks at the request.
+const FIRST_PAUSE: Duration = Duration::from_millis(200);
+const LONGEST_PAUSE: Duration = Duration::from_secs(3);
 /// How long a pod waits for a new certificate if its old one still works.
 const RENEWAL: Duration = Duration::from_secs(10);
 
@@ -50,7 +51,8 @@ impl Request {
 
     /// The directory may be of an earlier installation, or of the machine that this one was cloned from.
     fn usable_certificate(&self) -> Result<Option<Details>> {
-        let (certificate, key) = (self.dir.join("tls.crt"), self.dir.join("tls.key"));
+        let certificate = self.dir.join("tls.crt");
+        let key = self.dir.join("tls.key");
         if Pair::read(&certificate, &key, Purpose::Client, SystemTime::now()).is_err() {
             return Ok(None);
         }
@@ -77,7 +79,8 @@ pub(crate) async fn obtain(connection: &Connection, dir: &Path, client_dir: &Pat
 
 /// Client files name one directory for the certificate, whether a Secret or this command fills it.
 fn link_client_file(dir: &Path, client_dir: &Path) -> Result<()> {
-    let (link, target) = (dir.join("client.yaml"), client_dir.join("client.yaml"));
+    let link = dir.join("client.yaml");
+    let target = client_dir.join("client.yaml");
     if link.read_link().is_ok_and(|old| old == target) {
         return Ok(());
     }
@@ -92,7 +95,8 @@ async fn wait_for_chain(connection: &Connection, request: &str) -> Result<String
         "apiVersion": "certificates.k8s.io/v1", "kind": "CertificateSigningRequest", "metadata": {"name": name},
         "spec": {"signerName": SIGNER, "request": BASE64_STANDARD.encode(request), "usages": ["digital signature", "client auth"]},
     });
-    let (mut pause, mut said) = (POLL.0, String::new());
+    let mut pause = FIRST_PAUSE;
+    let mut said = String::new();
     loop {
         // Kubernetes deletes a request that has waited for a day.
         let found = match connection.get(&path).await {
@@ -111,12 +115,13 @@ async fn wait_for_chain(connection: &Connection, request: &str) -> Result<String
             said = reason;
         }
         runtime::sleep(pause).await;
-        pause = (pause * 3 / 2).min(POLL.1);
+        pause = (pause * 3 / 2).min(LONGEST_PAUSE);
     }
 }
 
 fn chain_in(status: &Value) -> Result<Option<String>> {
-    if let Some(refusal) = status["conditions"].as_array().into_iter().flatten().find(|it| it["type"] != "Approved") {
+    let mut conditions = status["conditions"].as_array().into_iter().flatten();
+    if let Some(refusal) = conditions.find(|condition| condition["type"] != "Approved") {
         bail!("this pod gets no certificate for the store: {}", refusal["message"].as_str().unwrap_or_default());
     }
     let Some(encoded) = status["certificate"].as_str() else { return Ok(None) };
