@@ -7,17 +7,13 @@ use std::{
     time::{SystemTime, UNIX_EPOCH},
 };
 
-use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem::PemObject};
+use rustls::pki_types::{CertificateDer, CertificateRevocationListDer, PrivateKeyDer, pem, pem::PemObject};
 use x509_parser::prelude::{ASN1Time, ExtendedKeyUsage, FromDer, X509Certificate, X509Version};
-use x509_parser::public_key::PublicKey;
 
 use crate::{CertificateError, Details, Purpose};
 
 /// Size limit for a file. Certificate chains are much smaller.
 const MAX_FILE: u64 = 1 << 20;
-/// The weakest keys that Envoy takes.
-const MIN_RSA_BITS: usize = 2048;
-const MIN_CURVE_BITS: usize = 256;
 
 /// A certificate with its chain, and its key.
 #[derive(Debug)]
@@ -100,46 +96,6 @@ impl Pair {
         }
         Ok(Self { cert_text, key_text, chain, key: key_der })
     }
-}
-
-/// Checks a chain and its key for Envoy, which knows more kinds of keys, and serves one that has expired.
-///
-/// # Errors
-/// If either cannot be read, the key is too weak, or they do not belong together. The paths are only for messages.
-pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &str)) -> Result<(), CertificateError> {
-    let (chain, key_der) = (certificates(cert, cert_text)?, private_key(key, key_text)?);
-    let leaf = parse(cert, &chain[0])?;
-    let unusable = |why: &str| CertificateError::Unusable {
-        path: cert.to_owned(),
-        subject: leaf.subject().to_string(),
-        why: why.to_owned(),
-    };
-    let public = leaf.public_key().parsed().map_err(|_| unusable("its public key is damaged"))?;
-    let public_part = match &public {
-        PublicKey::RSA(rsa) if rsa.key_size() < MIN_RSA_BITS => return Err(unusable("RSA needs 2048 bits or more")),
-        PublicKey::RSA(rsa) => Some(rsa.modulus),
-        PublicKey::EC(point) if point.key_size() < MIN_CURVE_BITS => {
-            return Err(unusable("its curve is none of P-256, P-384 and P-521"));
-        }
-        PublicKey::EC(point) => Some(point.data()),
-        _ => None,
-    };
-    // Private keys repeat their public part, which tells enough of those that cannot be loaded here.
-    let repeats = |part: &[u8]| key_der.secret_der().windows(part.len().max(1)).any(|window| window == part);
-    let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der.clone_key());
-    let is_mismatch = match signer {
-        Ok(signer) => signer.public_key().is_some_and(|of_key| *of_key != *leaf.public_key().raw),
-        Err(_) => !public_part.is_some_and(repeats),
-    };
-    if is_mismatch { Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() }) } else { Ok(()) }
-}
-
-/// Checks authorities for Envoy, which passes over those that have expired.
-///
-/// # Errors
-/// If there is none, or one cannot be read. The path is only for messages.
-pub fn check_bundle(path: &Path, text: &str) -> Result<(), CertificateError> {
-    certificates(path, text).map(drop)
 }
 
 // === impl Authorities ===
@@ -245,13 +201,9 @@ fn text(path: &Path, tool: &'static str) -> Result<String, CertificateError> {
     Ok(String::from_utf8_lossy(&bytes).into_owned())
 }
 
-fn certificates(path: &Path, text: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
+pub(crate) fn certificates(path: &Path, text: &str) -> Result<Vec<CertificateDer<'static>>, CertificateError> {
     let chain: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(text.as_bytes()).collect();
-    let chain = chain.map_err(|why| CertificateError::Damaged {
-        path: path.to_owned(),
-        what: "PEM block",
-        why: why.to_string(),
-    })?;
+    let chain = chain.map_err(|why| damaged_block(path, &why))?;
     if chain.is_empty() {
         return Err(no_block(path, "CERTIFICATE", text));
     }
@@ -261,18 +213,25 @@ fn certificates(path: &Path, text: &str) -> Result<Vec<CertificateDer<'static>>,
     Ok(chain)
 }
 
-fn private_key(path: &Path, text: &str) -> Result<PrivateKeyDer<'static>, CertificateError> {
+pub(crate) fn private_key(path: &Path, text: &str) -> Result<PrivateKeyDer<'static>, CertificateError> {
     if text.contains("BEGIN ENCRYPTED PRIVATE KEY") || text.contains("Proc-Type: 4,ENCRYPTED") {
         return Err(CertificateError::Encrypted { path: path.to_owned() });
     }
     match PrivateKeyDer::from_pem_slice(text.as_bytes()) {
         Ok(key) => Ok(key),
-        Err(rustls::pki_types::pem::Error::NoItemsFound) => Err(no_block(path, "PRIVATE KEY", text)),
-        Err(why) => {
-            let why = why.to_string();
-            Err(CertificateError::Damaged { path: path.to_owned(), what: "PEM block", why })
-        }
+        Err(pem::Error::NoItemsFound) => Err(no_block(path, "PRIVATE KEY", text)),
+        Err(why) => Err(damaged_block(path, &why)),
     }
+}
+
+fn damaged_block(path: &Path, why: &pem::Error) -> CertificateError {
+    // The library prints a label as a list of numbers.
+    let why = match why {
+        pem::Error::MissingSectionEnd { .. } => "it has no line that begins with -----END".to_owned(),
+        pem::Error::IllegalSectionStart { .. } => "its first line does not end with five dashes".to_owned(),
+        other => other.to_string(),
+    };
+    CertificateError::Damaged { path: path.to_owned(), what: "PEM block", why }
 }
 
 fn no_block(path: &Path, wanted: &'static str, text: &str) -> CertificateError {
@@ -281,7 +240,7 @@ fn no_block(path: &Path, wanted: &'static str, text: &str) -> CertificateError {
     CertificateError::NoBlock { path: path.to_owned(), wanted, found }
 }
 
-fn parse<'a>(path: &Path, der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, CertificateError> {
+pub(crate) fn parse<'a>(path: &Path, der: &'a CertificateDer<'_>) -> Result<X509Certificate<'a>, CertificateError> {
     let damaged = |why: String| CertificateError::Damaged { path: path.to_owned(), what: "certificate", why };
     X509Certificate::from_der(der).map(|(_, parsed)| parsed).map_err(|why| damaged(why.to_string()))
 }

@@ -12,12 +12,14 @@ pub mod authority;
 mod details;
 mod error;
 mod files;
+mod for_envoy;
 mod purpose;
 mod refusals;
 
 pub use details::Details;
 pub use error::CertificateError;
-pub use files::{Authorities, Pair, check_bundle, check_pair, details, revocations, usage_of, without_mark};
+pub use files::{Authorities, Pair, details, revocations, usage_of, without_mark};
+pub use for_envoy::{check_bundle, check_pair};
 pub use purpose::Purpose;
 pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};
 

@@ -17,11 +17,12 @@ pub(super) fn secret(name: &str, chain: &str, key: &str) -> Value {
 }
 
 /// Our checks pass it, and Envoy's do not.
-fn without_a_name() -> Result<Value> {
-    let line = "req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout /dev/stdout -subj /O=nobody";
-    let both = String::from_utf8(std::process::Command::new("openssl").args(line.split(' ')).output()?.stdout)?;
-    let (key, chain) = both.split_at(both.find("-----BEGIN CERTIFICATE").context("openssl makes no certificate")?);
-    Ok(secret("nameless", chain, key))
+fn with_bytes_left_over() -> Result<Value> {
+    let folder = tempfile::tempdir()?;
+    let script = "openssl req -x509 -newkey ec -pkeyopt ec_paramgen_curve:P-256 -nodes -keyout key -subj /CN=odd -outform DER -out der
+                  echo -----BEGIN CERTIFICATE-----; echo more | cat der - | base64; echo -----END CERTIFICATE-----";
+    let made = std::process::Command::new("sh").args(["-ec", script]).current_dir(folder.path()).output()?;
+    Ok(secret("odd", &String::from_utf8(made.stdout)?, &std::fs::read_to_string(folder.path().join("key"))?))
 }
 
 /// Each of these mistakes of one namespace harmed the hosts of another.
@@ -71,11 +72,11 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let login = asks("eu.shop.example", "/login")?;
     ensure!(login.starts_with("near"), "another namespace has taken a path: {login}");
     cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
-    objects.push(of_other(without_a_name()?));
-    objects.push(of_other(shared("nameless", "nameless.example", "nameless.example", "nameless")));
+    objects.push(of_other(with_bytes_left_over()?));
+    objects.push(of_other(shared("odd", "odd.example", "odd.example", "odd")));
     file.change(&objects)?;
-    cluster.shows("statedb show alarms", "cannot use the Secret other/nameless, which Envoy refuses")?;
-    objects.push(of_other(shared("nameless-too", "www.nameless.example", "www.nameless.example", "nameless")));
+    cluster.shows("statedb show alarms", "cannot use the Secret other/odd, which Envoy refuses")?;
+    objects.push(of_other(shared("odd-too", "www.odd.example", "www.odd.example", "odd")));
     objects.push(of_other(shared("unfit-too", "www.unfit.example", "www.unfit.example", "unfit")));
     objects.push(shared("new", "new.example", "new.example", "good"));
     file.change(&objects)?;
