@@ -21,13 +21,13 @@ pub struct Checked {
     pub listeners: Vec<String>,
     pub backends: BTreeSet<ServiceName>,
     pub secrets: BTreeSet<SecretName>,
+    /// The size of all expressions, in instructions.
+    pub expressions: usize,
 }
 
 struct Checker<'a> {
     namespace: &'a str,
     defined: BTreeSet<(Kind, &'a str)>,
-    /// The size of all expressions, in instructions.
-    expressions: usize,
     found: Checked,
 }
 
@@ -36,7 +36,7 @@ struct Checker<'a> {
 /// # Errors
 /// The first mistake. Its path begins with the index of the resource, if it is in one.
 pub fn check(resources: &[Value], namespace: &str) -> Result<Checked, Invalid> {
-    let mut checker = Checker { namespace, defined: BTreeSet::new(), expressions: 0, found: Checked::default() };
+    let mut checker = Checker { namespace, defined: BTreeSet::new(), found: Checked::default() };
     let within = |index: usize| move |invalid: Invalid| invalid.within(&format!("[{index}]"));
     let mut kinds = Vec::new();
     for (index, resource) in resources.iter().enumerate() {
@@ -131,8 +131,9 @@ impl<'a> Checker<'a> {
             }
             "RegexMatcher" => {
                 let pattern = text("regex").unwrap_or_default().parse::<HttpPattern>();
-                self.expressions = self.expressions.saturating_add(pattern.map_err(|error| error.to_string())?.size());
-                if !self.namespace.is_empty() && self.expressions > MAX_EXPRESSIONS {
+                self.found.expressions =
+                    self.found.expressions.saturating_add(pattern.map_err(|error| error.to_string())?.size());
+                if !self.namespace.is_empty() && self.found.expressions > MAX_EXPRESSIONS {
                     return Err(
                         "the expressions of this object are too large for Envoy: use fewer, or smaller ones".into()
                     );

@@ -2,13 +2,14 @@
 
 use serde_json::Value;
 
-use crate::Kind;
 use crate::allowed::number;
+use crate::{Checked, Kind};
 
 /// More than it takes, so that the limit for a namespace also leaves ports to others.
 const LISTENER: usize = 128 << 10;
 const CLUSTER: usize = 32 << 10;
 const PER_BYTE_OF_JSON: usize = 10;
+const PER_INSTRUCTION: usize = 18;
 const RING_ENTRY: usize = 40;
 const MAGLEV_ENTRY: usize = 16;
 /// Envoy's defaults.
@@ -16,14 +17,16 @@ const RING_SIZE: f64 = 1024.0;
 const MAGLEV_SIZE: f64 = 65_537.0;
 
 /// In bytes. `json_len` is the length of the resources' text.
-pub fn memory_of(resources: &[Value], json_len: usize) -> usize {
+pub fn memory_of(Checked { resources, expressions, .. }: &Checked, json_len: usize) -> usize {
     let of_kind = |kind| resources.iter().filter(move |resource| Kind::of(resource) == Some(kind));
     let clusters = of_kind(Kind::Cluster).map(|cluster| table(cluster).saturating_add(CLUSTER));
     let listeners = of_kind(Kind::Listener).count();
     // Each listener gets a copy of the routes that it names.
     let copied: usize = of_kind(Kind::Routes).filter(|_| listeners > 1).map(|table| table.to_string().len()).sum();
     let text = json_len + copied * listeners.saturating_sub(1);
-    clusters.fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * LISTENER)
+    let copies = if copied > 0 { listeners } else { 1 };
+    let compiled = expressions.saturating_mul(PER_INSTRUCTION * copies);
+    clusters.chain([compiled]).fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * LISTENER)
 }
 
 fn table(cluster: &Value) -> usize {
@@ -36,4 +39,22 @@ fn table(cluster: &Value) -> usize {
         return 0;
     };
     (entries as usize).saturating_mul(entry)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    /// Envoy grew by 2.8 MiB for the two copies of such an object.
+    #[test]
+    fn expressions_count_by_what_they_compile_to() {
+        let route = |number| json!({"match": {"safe_regex": {"regex": format!("/{number}/[^/]{{1,255}}/[^/]{{1,255}}")}}, "direct_response": {"status": 200}});
+        let host = json!({"name": "all", "domains": ["*"], "routes": Vec::from_iter((0..40).map(route))});
+        let table = json!({"@type": Kind::Routes.url(), "name": "a", "virtual_hosts": [host]});
+        let length = table.to_string().len();
+        let bytes = memory_of(&crate::check(&[table], "demo").unwrap(), length);
+        assert!((1_400_000..3_000_000).contains(&bytes), "{bytes}");
+    }
 }

@@ -43,7 +43,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         services: Vec::new(),
         backend_ports: Vec::new(),
         tenant: Arc::clone(&key.namespace),
-        memory: xds::memory_of(&checked.resources, text.len()),
+        memory: xds::memory_of(&checked, text.len()),
         listens_on_host: checked.resources.iter().any(|resource| resource["address"]["socket_address"].is_object()),
         resources: text.into(),
         listeners: checked.listeners,
