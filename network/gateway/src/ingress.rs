@@ -1,5 +1,7 @@
 //! Puts Ingresses into listeners: one for each dedicated Ingress, and one for all shared ones.
 
+mod closed_paths;
+mod fill;
 mod hosts;
 mod owners;
 mod room;
@@ -7,10 +9,12 @@ mod room;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use model::{EnvoyConfigName, Ingress, IngressPath, NewDefault, PathMatch, ServiceName};
+use model::{EnvoyConfigName, Ingress, NewDefault, ServiceName};
 use serde_json::Value;
 
-use self::hosts::{Hosts, Path, Tls};
+use self::closed_paths::ClosedPaths;
+use self::fill::fill;
+use self::hosts::{Hosts, Tls};
 pub use self::owners::Holders;
 use self::owners::Owners;
 use crate::listener::Settings;
@@ -36,15 +40,15 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
         },
         ..Hosts::default()
     };
-    let is_shared =
-        |ingress: &Ingress| ingress.settings.is_shared.unwrap_or(options.ingress_default_lb_mode == "shared");
+    let is_shared = |ingress: &Ingress| is_shared(ingress, options);
+    let closed = ClosedPaths::of(&ingresses, options);
     let mut shared =
         ingresses.iter().any(|it| is_shared(it)).then(|| empty(options.ingress_hostnetwork_shared_listener_port));
     let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
     let mut host_ports: BTreeMap<u16, String> =
         shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
     let mut all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
-    let left_out = room::left_out(&all_shared, options);
+    let left_out = room::left_out(&all_shared, &closed, options);
     let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
     all_shared.retain(|ingress| has_room(ingress));
     let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
@@ -66,7 +70,8 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
             plan.problems.extend(taken.iter().map(|(host, owner)| problem(owners::problem(host, owner, is_enforced))));
             let rest =
                 (is_enforced && !taken.is_empty()).then(|| owners::without(ingress, |host| taken.contains_key(host)));
-            plan.problems.extend(fill(shared, rest.as_ref().unwrap_or(ingress), options).into_iter().map(problem));
+            plan.problems
+                .extend(fill(shared, rest.as_ref().unwrap_or(ingress), &closed, options).into_iter().map(problem));
             shared_service.clone()
         } else {
             let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
@@ -78,7 +83,7 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
                 continue;
             }
             host_ports.extend(own.host_port.map(|port| (port, format!("the Ingress {namespace}/{name}"))));
-            plan.problems.extend(fill(&mut own, ingress, options).into_iter().map(problem));
+            plan.problems.extend(fill(&mut own, ingress, &closed, options).into_iter().map(problem));
             add_dedicated(plan, ingress, &own, options)
         };
         plan.served.push(Served { namespace, name, service: service.filter(|_| !is_on_host) });
@@ -100,101 +105,8 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     }
 }
 
-/// Returns what is left out.
-fn fill(listener: &mut Hosts, ingress: &Ingress, options: &Options) -> Vec<String> {
-    let (mut problems, mut wanted) = (Vec::new(), Vec::new());
-    let hosts = || ingress.paths.iter().map(|path| path.host.clone());
-    if ingress.settings.is_passthrough {
-        let passed = |path: &IngressPath| Tls::Passed((!ingress.settings.is_closed).then(|| path.backend.clone()));
-        wanted.extend(ingress.paths.iter().map(|path| (path.host.clone(), passed(path))));
-    }
-    for tls in ingress.tls.iter().filter(|_| !ingress.settings.is_passthrough) {
-        let Some(secret) = tls.secret.clone().or_else(|| options.default_secret()) else {
-            problems.push(
-                "an element of spec.tls has no effect: it has no secretName, and there is no default Secret".to_owned(),
-            );
-            continue;
-        };
-        let mut names: Vec<_> = tls.hosts.iter().cloned().map(Some).collect();
-        if names.is_empty() {
-            names.extend(hosts().chain(ingress.default_backend.iter().map(|_| None)));
-        }
-        wanted.extend(names.into_iter().map(|name| (name, Tls::Terminated(secret.clone()))));
-    }
-    for (host, tls) in &wanted {
-        let is_of_other = listener.owners.get(host).is_some_and(|owner| *owner != ingress.namespace);
-        let is_taken = if is_of_other && !listener.tls.contains_key(host) {
-            // The owner's certificate for a wider name goes on serving it.
-            ingress.settings.is_passthrough
-        } else {
-            let first = listener.tls.entry(host.clone()).or_insert_with(|| tls.clone());
-            // Several namespaces often have a copy of one certificate.
-            first != tls && (matches!(first, Tls::Passed(_)) || matches!(tls, Tls::Passed(_)))
-        };
-        if is_taken {
-            let host = host.as_deref().unwrap_or("all hosts");
-            problems.push(format!("TLS for {host} is taken by an earlier rule or Ingress"));
-        }
-    }
-    if ingress.settings.is_passthrough {
-        return problems;
-    }
-    let certificate_of = |host: &Option<String>| {
-        let wildcard = host.as_ref().and_then(|host| Some(format!("*.{}", host.split_once('.')?.1)));
-        [host, &wildcard, &None]
-            .into_iter()
-            .find_map(|name| wanted.iter().find(|(its, _)| its == name))
-            .map(|(_, tls)| tls)
-    };
-    for (host, own) in hosts().filter_map(|host| Some((host.clone(), certificate_of(&host)?))) {
-        if listener.owners.contains_key(&host) {
-            continue;
-        }
-        // A host does not depend on the Secret of another namespace, if it has one of its own.
-        let present = host.as_deref().and_then(|name| listener.tls_for(name));
-        if present.is_some_and(|tls| {
-            matches!(tls, Tls::Terminated(secret) if secret.namespace != ingress.namespace) && tls != own
-        }) {
-            listener.tls.insert(host.clone(), own.clone());
-        }
-        listener.owners.insert(host, Arc::clone(&ingress.namespace));
-    }
-    let mut fallbacks: Vec<_> = hosts().chain([None]).collect();
-    fallbacks.sort();
-    fallbacks.dedup();
-    let fallbacks =
-        ingress.default_backend.iter().flat_map(|backend| fallbacks.iter().map(move |host| (host, None, backend)));
-    let paths = ingress.paths.iter().map(|path| (&path.host, Some(path.path.clone()), &path.backend));
-    for (host, path, backend) in paths.chain(fallbacks) {
-        let routes = listener.paths.entry(host.clone()).or_default();
-        match routes.iter_mut().find(|route| route.path == path) {
-            Some(first) if first.backend == *backend => first.is_closed |= ingress.settings.is_closed,
-            Some(first) => problems.push(format!(
-                "{} goes to {}, by an earlier rule or Ingress",
-                words_for(host, &path),
-                first.backend.service
-            )),
-            None => routes.push(Path {
-                path,
-                backend: backend.clone(),
-                is_closed: ingress.settings.is_closed,
-                timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
-                needs_tls: ingress.settings.forces_https.unwrap_or(options.enforce_ingress_https)
-                    && certificate_of(host).is_some(),
-            }),
-        }
-    }
-    problems
-}
-
-fn words_for(host: &Option<String>, path: &Option<PathMatch>) -> String {
-    let path = match path {
-        Some(PathMatch::Prefix(path)) if path.is_empty() => "the path /".to_owned(),
-        Some(PathMatch::Exact(path) | PathMatch::Prefix(path)) => format!("the path {path}"),
-        Some(PathMatch::Expression(pattern)) => format!("the path {}", pattern.as_str()),
-        None => "what no rule matches".to_owned(),
-    };
-    format!("{path} of {}", host.as_deref().unwrap_or("all hosts"))
+fn is_shared(ingress: &Ingress, options: &Options) -> bool {
+    ingress.settings.is_shared.unwrap_or(options.ingress_default_lb_mode == "shared")
 }
 
 /// Returns the name of its Service.

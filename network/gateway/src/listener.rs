@@ -84,6 +84,8 @@ pub(crate) struct RouteTable {
     pub(crate) name: String,
     /// By host; `None` for all others. Hosts share groups of routes. The first route that matches counts.
     pub(crate) hosts: BTreeMap<Option<String>, Vec<Group>>,
+    /// For one of those hosts, others with the same routes.
+    pub(crate) aliases: BTreeMap<String, Vec<String>>,
     /// Hosts for which the client must open another connection.
     pub(crate) misdirected: Vec<Option<String>>,
 }
@@ -143,8 +145,9 @@ impl Hash for Chain {
 impl Hash for RouteTable {
     /// A group is read once, however many hosts share it.
     fn hash<H: Hasher>(&self, state: &mut H) {
-        let (Self { name, hosts, misdirected }, mut numbers) = (self, HashMap::new());
-        (name, misdirected, hosts.len()).hash(state);
+        let Self { name, hosts, aliases, misdirected } = self;
+        let mut numbers = HashMap::new();
+        (name, aliases, misdirected, hosts.len()).hash(state);
         for (host, groups) in hosts {
             (host, groups.len()).hash(state);
             for group in groups {

@@ -48,7 +48,7 @@ pub(super) fn add(plan: &mut Plan, routes: &mut [Attached<'_>], references: &Ref
                     serves: Serves::Requests(TABLE.to_owned()),
                     owner: None,
                 }],
-                tables: vec![RouteTable { name: TABLE.to_owned(), hosts, misdirected: Vec::new() }],
+                tables: vec![RouteTable { name: TABLE.to_owned(), hosts, ..RouteTable::default() }],
                 host_port: None,
                 settings: Settings { is_transparent: true, has_cors: true, ..Settings::default() },
             }

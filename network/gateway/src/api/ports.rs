@@ -72,7 +72,7 @@ impl Port<'_> {
     fn table(&self, entry: &Entry<'_>, context: Context<'_>) -> RouteTable {
         let mut hosts = context.hosts(self.attached(entry), self.routes);
         hosts.entry(entry.hostname().map(str::to_owned)).or_default();
-        RouteTable { name: format!("https:{}", entry.hostname().unwrap_or("*")), hosts, misdirected: Vec::new() }
+        RouteTable { name: format!("https:{}", entry.hostname().unwrap_or("*")), hosts, ..RouteTable::default() }
     }
 
     /// Browsers send requests for other hosts over a connection whose certificate has them, too.

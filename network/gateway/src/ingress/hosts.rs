@@ -1,6 +1,7 @@
 //! What the Ingresses of one address ask for, by host, and the listener for that.
 
-use std::collections::BTreeMap;
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,6 +21,7 @@ const SECURE: &str = "listener-secure";
 pub(super) struct Hosts {
     /// By host; `None` for all others.
     pub(super) paths: BTreeMap<Option<String>, Vec<Path>>,
+    pub(super) default_hosts: Vec<DefaultHosts>,
     /// By server name; `None` for all others.
     pub(super) tls: BTreeMap<Option<String>, Tls>,
     /// The namespace of the oldest Ingress that serves a host with a certificate, also with one for a wider name.
@@ -27,6 +29,14 @@ pub(super) struct Hosts {
     /// The port on the host's network.
     pub(super) host_port: Option<u16>,
     pub(super) settings: Settings,
+}
+
+/// The hosts that an Ingress owns by a certificate and its default backend. No other namespace's wider rule gets their requests.
+#[derive(Debug)]
+pub(super) struct DefaultHosts {
+    pub(super) namespace: Arc<str>,
+    pub(super) names: Vec<String>,
+    pub(super) paths: Vec<Path>,
 }
 
 #[derive(Debug, Clone)]
@@ -51,8 +61,25 @@ pub(super) enum Tls {
 impl Hosts {
     /// What a client gets that asks for this name.
     pub(super) fn tls_for(&self, host: &str) -> Option<&Tls> {
-        let wildcard = host.split_once('.').map(|(_, domain)| format!("*.{domain}"));
-        [Some(host.to_owned()), wildcard, None].iter().find_map(|name| self.tls.get(name))
+        self.tls_entry(host).map(|(_, tls)| tls)
+    }
+
+    /// Whether another host is served by what `tls` has for this name.
+    pub(super) fn has_host_that_needs(&self, name: &str) -> bool {
+        let needs =
+            |host: &String| host != name && self.tls_entry(host).is_some_and(|(its, _)| its.as_deref() == Some(name));
+        let by_default = self.default_hosts.iter().flat_map(|hosts| &hosts.names);
+        name.starts_with('*') && self.paths.keys().flatten().chain(by_default).any(needs)
+    }
+
+    /// For Envoy the star is any number of labels.
+    fn tls_entry(&self, host: &str) -> Option<(&Option<String>, &Tls)> {
+        let wildcards = host.match_indices('.').map(|(dot, _)| Some(format!("*{}", &host[dot..])));
+        [Some(host.to_owned())]
+            .into_iter()
+            .chain(wildcards)
+            .chain([None])
+            .find_map(|name| self.tls.get_key_value(&name))
     }
 
     pub(super) fn listener(&self) -> Listener {
@@ -76,11 +103,11 @@ impl Hosts {
     }
 
     fn table(&self, name: &str) -> RouteTable {
-        let group = |host: &Option<String>, condition: Option<Condition>| -> Group {
-            let mut sorted: Vec<&Path> = self.paths.get(host).into_iter().flatten().collect();
-            sorted.sort_by_key(|path| path.precedence());
-            sorted.into_iter().flat_map(|path| path.routes(name == SECURE, condition.as_ref())).collect()
+        let routes = |paths: &[Path], condition: Option<Condition>| -> Group {
+            in_order(paths).into_iter().flat_map(|path| path.routes(name == SECURE, condition.as_ref())).collect()
         };
+        let group =
+            |host: &Option<String>, condition| routes(self.paths.get(host).map_or(&[], Vec::as_slice), condition);
         let of_host = |host: &Option<String>| {
             let domain = host.as_ref().and_then(|host| host.strip_prefix("*."));
             let pattern = domain.map(|domain| format!("(?i)[^.]+[.]{}(:[0-9]+)?", domain.replace('.', "[.]")));
@@ -91,20 +118,67 @@ impl Hosts {
             vec![group(host, Some(one.clone())), group(&None, Some(Condition { is_inverted: true, ..one }))]
         };
         let hosts = self.paths.keys().map(|host| (host.clone(), of_host(host))).collect();
-        RouteTable { name: name.to_owned(), hosts, misdirected: Vec::new() }
+        let mut table = RouteTable { name: name.to_owned(), hosts, ..RouteTable::default() };
+        let mut seen = BTreeSet::new();
+        for hosts in &self.default_hosts {
+            let without_rule = hosts.names.iter().filter(|host| !self.has_rule_for(host, &hosts.namespace));
+            let mut names = without_rule.filter(|host| seen.insert(*host)).cloned();
+            if let Some(first) = names.next() {
+                table.aliases.insert(first.clone(), names.collect());
+                table.hosts.insert(Some(first), vec![routes(&hosts.paths, None)]);
+            }
+        }
+        table
     }
+
+    /// Whether a rule names the host, or one of this namespace its wildcard.
+    fn has_rule_for(&self, host: &str, namespace: &str) -> bool {
+        let of_wildcard = wildcard_of(host).and_then(|wildcard| self.paths.get(&Some(wildcard)));
+        let is_own = |path: &Path| path.backend.service.namespace() == namespace;
+        self.paths.contains_key(&Some(host.to_owned())) || of_wildcard.is_some_and(|paths| paths.iter().any(is_own))
+    }
+}
+
+pub(super) fn wildcard_of(host: &str) -> Option<String> {
+    host.split_once('.').map(|(_, domain)| format!("*.{domain}"))
+}
+
+/// By [`Path::precedence`], except that a closed prefix gives way only to paths within it: `/.*` does not open `/admin`.
+fn in_order(paths: &[Path]) -> Vec<&Path> {
+    let closed = paths.iter().filter(|path| path.is_closed).filter_map(|path| match &path.path {
+        Some(PathMatch::Prefix(prefix)) => Some(prefix.as_str()),
+        _ => None,
+    });
+    let closed: BTreeSet<&str> = closed.collect();
+    let depth = |path: &Path| {
+        let text = match &path.path {
+            Some(PathMatch::Exact(_)) => return usize::MAX,
+            Some(PathMatch::Prefix(prefix)) => format!("{prefix}/"),
+            // A repetition may make the slash before it optional.
+            Some(PathMatch::Expression(pattern))
+                if !["|", "/?", "/*", "/{"].iter().any(|wide| pattern.as_str().contains(wide)) =>
+            {
+                pattern.as_str().to_owned()
+            }
+            Some(PathMatch::Expression(_)) | None => return 0,
+        };
+        text.rmatch_indices('/').map(|(slash, _)| slash).find(|slash| closed.contains(&text[..*slash])).unwrap_or(0)
+    };
+    let mut sorted: Vec<&Path> = paths.iter().collect();
+    sorted.sort_by_cached_key(|path| (Reverse(depth(path)), path.precedence()));
+    sorted
 }
 
 impl Path {
     /// Exact paths come first, then expressions, then prefixes; and of each the longer ones.
-    fn precedence(&self) -> (u8, std::cmp::Reverse<usize>) {
+    fn precedence(&self) -> (u8, Reverse<usize>) {
         let (kind, text) = match &self.path {
             Some(PathMatch::Exact(path)) => (0, path.as_str()),
             Some(PathMatch::Expression(pattern)) => (1, pattern.as_str()),
             Some(PathMatch::Prefix(path)) => (2, path.as_str()),
             None => (3, ""),
         };
-        (kind, std::cmp::Reverse(text.len()))
+        (kind, Reverse(text.len()))
     }
 
     fn routes(&self, is_secure: bool, host: Option<&Condition>) -> Vec<Rc<Route>> {

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use model::Ingress;
 use serde_json::Value;
 
-use super::hosts::{Hosts, Tls};
+use super::hosts::{Hosts, Tls, wildcard_of};
 
 /// Of the owner's Ingress: the namespaces that may add rules for its hosts, or `*`.
 const SHARE: &str = "causeway/share-hosts-with";
@@ -78,15 +78,18 @@ impl<'a> Owners<'a> {
     }
 
     fn owner_of(&self, host: &str) -> Option<&'a Ingress> {
-        let wildcard = || self.0.get(format!("*.{}", host.split_once('.')?.1).as_str());
+        let wildcard = || self.0.get(wildcard_of(host)?.as_str());
         self.0.get(host).or_else(wildcard).copied()
     }
 }
 
-/// The default backend gets the hosts that have only a certificate. A wildcard there is no more than a certificate.
 fn served_by(ingress: &Ingress) -> BTreeSet<&str> {
-    let by_default = certified_by(ingress).filter(|host| ingress.default_backend.is_some() && !host.starts_with('*'));
-    ingress.paths.iter().filter_map(|path| path.host.as_deref()).chain(by_default).collect()
+    ingress.paths.iter().filter_map(|path| path.host.as_deref()).chain(by_default_backend(ingress)).collect()
+}
+
+/// The default backend gets the hosts that have a certificate. A wildcard there is no more than a certificate.
+pub(super) fn by_default_backend(ingress: &Ingress) -> impl Iterator<Item = &str> {
+    certified_by(ingress).filter(|host| ingress.default_backend.is_some() && !host.starts_with('*'))
 }
 
 fn certified_by(ingress: &Ingress) -> impl Iterator<Item = &str> {

@@ -4,7 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Ingress, NewDefault, SecretName};
 
-use super::fill;
+use super::closed_paths::ClosedPaths;
+use super::fill::fill;
 use super::hosts::{Hosts, Tls};
 use crate::fair_share::{self, MAX_BYTES, Part};
 use crate::{Options, resources};
@@ -13,7 +14,11 @@ use crate::{Options, resources};
 const OWNER_BYTES: usize = 80;
 
 /// The namespaces and names of those that do not fit. The oldest must come first.
-pub(super) fn left_out<'a>(ingresses: &[&'a Ingress], options: &Options) -> BTreeSet<(&'a str, &'a str)> {
+pub(super) fn left_out<'a>(
+    ingresses: &[&'a Ingress],
+    closed: &ClosedPaths<'_>,
+    options: &Options,
+) -> BTreeSet<(&'a str, &'a str)> {
     let mut wildcards = BTreeMap::new();
     for tls in ingresses.iter().flat_map(|ingress| &ingress.tls) {
         for host in tls.hosts.iter().filter(|host| host.starts_with('*')) {
@@ -24,7 +29,7 @@ pub(super) fn left_out<'a>(ingresses: &[&'a Ingress], options: &Options) -> BTre
     let parts = ingresses.iter().enumerate().map(|(position, ingress)| Part {
         position,
         namespace: &ingress.namespace,
-        bytes: size(ingress, has_tls, &wildcards, options),
+        bytes: size(ingress, has_tls, &wildcards, closed, options),
     });
     let positions = if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
         let mut parts: Vec<Part<'_>> = parts.collect();
@@ -52,7 +57,13 @@ fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
 }
 
 /// About how many bytes an Ingress adds to a listener. One that ends TLS has all routes once more.
-fn size(ingress: &Ingress, has_tls: bool, wildcards: &BTreeMap<&str, Option<&SecretName>>, options: &Options) -> usize {
+fn size(
+    ingress: &Ingress,
+    has_tls: bool,
+    wildcards: &BTreeMap<&str, Option<&SecretName>>,
+    closed: &ClosedPaths<'_>,
+    options: &Options,
+) -> usize {
     let mut alone = Hosts::default();
     if has_tls {
         alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
@@ -69,6 +80,6 @@ fn size(ingress: &Ingress, has_tls: bool, wildcards: &BTreeMap<&str, Option<&Sec
         resources::of(&hosts.listener()).0.iter().map(|resource| resource.to_string().len()).sum::<usize>()
     };
     let before = bytes(&alone);
-    fill(&mut alone, ingress, options);
+    fill(&mut alone, ingress, closed, options);
     bytes(&alone) - before
 }

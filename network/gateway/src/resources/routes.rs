@@ -17,7 +17,9 @@ pub(super) fn table(table: &RouteTable, used: &mut Used) -> Value {
     let domain = |host: &Option<String>| host.clone().unwrap_or("*".to_owned());
     let mut hosts = Vec::new();
     for (host, groups) in &table.hosts {
-        let mut made = json!({"name": domain(host), "domains": [domain(host)]});
+        let aliases = host.as_ref().and_then(|host| table.aliases.get(host)).into_iter().flatten().cloned();
+        let domains: Vec<String> = [domain(host)].into_iter().chain(aliases).collect();
+        let mut made = json!({"name": domain(host), "domains": domains});
         made["routes"] = groups.iter().flat_map(|group| group.iter()).flat_map(|it| route(it, used)).collect();
         hosts.push(made);
     }

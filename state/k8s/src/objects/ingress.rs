@@ -31,6 +31,16 @@ pub(super) fn is_default_class(value: &Value) -> bool {
 }
 
 pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, Vec<Remark>), Refused> {
+    read(value, key, defaults).map_err(|mut refused| {
+        let all = serde_json::from_value(value["metadata"]["annotations"].clone()).unwrap_or_default();
+        if let Some((_, name)) = annotations::guard(&all) {
+            refused.rule += &format!(". Its annotation {name} guards NOTHING meanwhile");
+        }
+        refused
+    })
+}
+
+fn read(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, Vec<Remark>), Refused> {
     let object: v1::Ingress = metadata::typed(value)?;
     let mut remarks = metadata::misspelt::<v1::Ingress>(value);
     remarks.extend(unknown::<v1::IngressSpec>(&value["spec"], "spec"));

@@ -92,6 +92,7 @@ pub(crate) fn shared_ones_add_up_and_a_mistake_stays_with_its_own(cluster: &Clus
     objects.push(json!({"apiVersion": "networking.k8s.io/v1", "kind": "IngressClass", "metadata": metadata}));
     let mut guarded = shared("guarded", "one.example Prefix /admin near", "2023");
     guarded["metadata"]["annotations"]["nginx.ingress.kubernetes.io/auth-url"] = "https://login.example".into();
+    objects.push(shared("everything", "one.example ImplementationSpecific /.* near", "2023"));
     file.change(&[&objects[..], &[guarded.clone()]].concat())?;
     gets(&cluster.client, to, "GET /\nhost: three.example", "far")?;
     gets(&cluster.client, to, "GET /admin\nhost: one.example", "403").context("a login that is missing")?;

@@ -35,9 +35,7 @@ pub(super) fn parse(
     let path = |key: &str| format!("metadata.annotations[{key:?}]");
     let mut remark =
         |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
-    let is_waived =
-        |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|waived| waived.trim() == name));
-    let guard = all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(name))?)));
+    let guard = guard(all);
     if let Some((key, name)) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
         settings.is_closed = true;
         let rule = format!(
@@ -80,6 +78,13 @@ pub(super) fn parse(
         }
     }
     Ok(settings)
+}
+
+/// The key and the name of the first annotation that keeps clients out, and is not waived.
+pub(super) fn guard(all: &BTreeMap<String, String>) -> Option<(&String, &str)> {
+    let is_waived =
+        |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|waived| waived.trim() == name));
+    all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(name))?)))
 }
 
 /// The name of an annotation, if it keeps clients out.

@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json};
 
-use super::{ingress, options, plan, plan_after};
+use super::{ingress, options, plan, plan_after, verdict};
 use crate::ParseOptions;
 
 fn shared() -> ParseOptions {
@@ -21,6 +21,36 @@ fn of(namespace: &str, host: &str, certified: Option<&str>) -> Value {
 fn chain(plan: &gateway::Plan, name: &str) -> Option<String> {
     let chains = plan.objects[0]["spec"]["resources"][0]["filter_chains"].as_array().unwrap();
     chains.iter().find(|chain| chain["filter_chain_match"]["server_names"][0] == name).map(Value::to_string)
+}
+
+/// Where a request without TLS goes in a CiliumEnvoyConfig, by Envoy's rules: a cluster, or a status.
+fn answer(config: &Value, host: &str, path: &str) -> String {
+    let hosts = config["spec"]["resources"][1]["virtual_hosts"].as_array().unwrap();
+    let named = |name: &str| hosts.iter().find(|host| host["domains"].as_array().unwrap().contains(&name.into()));
+    let wildcard = format!("*.{}", host.split_once('.').unwrap().1);
+    let routes = [host, &wildcard, "*"].into_iter().find_map(named).unwrap()["routes"].as_array().unwrap();
+    let matches = |route: &&Value| {
+        let text = |pointer| route["match"].pointer(pointer).and_then(Value::as_str);
+        let is_whole = |pattern| regex::Regex::new(&format!("^(?:{pattern})$")).unwrap().is_match(path);
+        text("/prefix").is_some()
+            || text("/path_separated_prefix")
+                .is_some_and(|prefix| format!("{path}/").starts_with(&format!("{prefix}/")))
+            || text("/safe_regex/regex").is_some_and(is_whole)
+    };
+    let Some(route) = routes.iter().find(matches) else { return "404".to_owned() };
+    route["route"]["cluster"].as_str().map_or_else(|| route["direct_response"]["status"].to_string(), str::to_owned)
+}
+
+fn at(mut object: Value, kind: &str, path: &str) -> Value {
+    object["metadata"]["name"] = format!("of-{}", path.len()).into();
+    object["spec"]["rules"][0]["http"]["paths"][0]["pathType"] = kind.into();
+    object["spec"]["rules"][0]["http"]["paths"][0]["path"] = path.into();
+    object
+}
+
+fn guarded(mut object: Value) -> Value {
+    object["metadata"]["annotations"]["nginx.ingress.kubernetes.io/auth-url"] = "http://login".into();
+    object
 }
 
 fn losers(plan: &gateway::Plan) -> Vec<&str> {
@@ -95,4 +125,63 @@ fn a_guarded_path_is_closed_in_every_spelling() {
         assert!(["/a/users", "//a/users", "/a%2fusers", "/a;x"].into_iter().all(closes), "{key}: {routes:?}");
         assert!(!closes("/b/a"), "{key}");
     }
+}
+
+#[test]
+fn a_younger_wildcard_leaves_an_older_host_its_certificate() {
+    let made =
+        plan(&[of("a", "a.apps.test", Some("*.apps.test")), of("b", "*.apps.test", Some("*.apps.test"))], &shared());
+    assert!(chain(&made, "*.apps.test").is_some_and(|chain| chain.contains("a/cert")), "{}", made.objects[0]);
+    assert_eq!(losers(&made), ["b"]);
+}
+
+#[test]
+fn a_host_of_a_default_backend_gets_no_wider_rule_of_another_namespace() {
+    let by_default = |namespace, hosts: [&str; 2]| {
+        let mut object = of(namespace, "default", None);
+        let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+        object["spec"] = json!({"ingressClassName": "cilium", "defaultBackend": backend, "tls": [{"hosts": hosts, "secretName": "cert"}]});
+        object
+    };
+    let mut for_all = of("c", "all", None);
+    for_all["spec"]["rules"][0]["host"].take();
+    let all = [
+        by_default("a", ["a.test", "www.a.test"]),
+        by_default("b", ["b.test", "www.b.test"]),
+        for_all,
+        of("d", "*.test", None),
+    ];
+    let made = plan(&all, &shared());
+    for (host, namespace) in
+        [("a.test", "a:"), ("www.a.test", "a:"), ("b.test", "b:"), ("c.example", "c:"), ("d.test", "d:")]
+    {
+        let cluster = answer(&made.objects[0], host, "/a");
+        assert!(cluster.starts_with(namespace), "{host} goes to {cluster}");
+    }
+}
+
+#[test]
+fn only_a_path_within_a_guarded_one_opens_it_at_any_address() {
+    let site = || of("a", "a.test", None);
+    let all = [
+        at(site(), "ImplementationSpecific", "/.*"),
+        guarded(at(site(), "Prefix", "/admin")),
+        at(site(), "Prefix", "/admin/help"),
+    ];
+    let made = plan(&all, &shared());
+    assert_eq!(
+        ["/admin/x", "/admin/help", "/x"].map(|path| answer(&made.objects[0], "a.test", path) == "403"),
+        [true, false, false]
+    );
+
+    let made = plan(&all, &options(|_| {}));
+    let configs = Vec::from_iter(made.objects.iter().filter(|object| object["kind"] == "CiliumEnvoyConfig"));
+    assert_eq!(Vec::from_iter(configs.iter().map(|config| answer(config, "a.test", "/admin/x"))), ["403"; 3]);
+    assert_eq!(configs.iter().filter(|config| answer(config, "a.test", "/x").starts_with("a:")).count(), 1);
+}
+
+#[test]
+fn a_refused_ingress_says_that_its_guard_is_missing() {
+    let found = verdict(&guarded(at(of("a", "a.test", None), "ImplementationSpecific", "/(")), &shared());
+    assert!(format!("{found:?}").contains("auth-url guards NOTHING"), "{found:?}");
 }
