@@ -19,6 +19,15 @@ impl Protected {
     pub const ALL: u8 = 3;
 }
 
+/// The lists of the map `encrypted_ranges`.
+#[repr(u16)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub enum EncryptedList {
+    Pods = 0,
+    /// Only pods are held to these: a host that has left must be able to join again.
+    Nodes = 1,
+}
+
 /// Another node, under each of its internal addresses.
 #[repr(C)]
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]

@@ -58,7 +58,7 @@ pub use bandwidth::{Bandwidth, Limit};
 pub use config::{ConfigCell, MonitorLevel};
 pub use ct::{Ct4Key, Ct6Key, CtEntry, CtFlags, CtKey, CtScope, tick_shift, ticks};
 pub use egress::{EgressEntry, EgressKey, GatewayFlow};
-pub use encryption::{EncryptionPeer, Protected, WIREGUARD_PORTS};
+pub use encryption::{EncryptedList, EncryptionPeer, Protected, WIREGUARD_PORTS};
 pub use endpoint::{Endpoint, EndpointFlags};
 pub use event::{
     CAPTURE_BYTES, Event, EventFlags, EventKind, FlowState, MatchKind, SourceFile, TracePoint, Translation,

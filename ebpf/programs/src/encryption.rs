@@ -21,7 +21,7 @@ use crate::{
 };
 use aya_ebpf::bindings::__sk_buff;
 use ebpf_abi::{
-    Addr6, ConfigCell, CtScope, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
+    Addr6, ConfigCell, CtScope, EncryptedList, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
     is_numbered_tunnel, is_remote_node, is_world, reserved,
 };
 
@@ -188,10 +188,12 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if headers.is_encrypted() && peer(&F::widen(headers.destination)).is_some() && !is_own_pod::<F>(&headers.source) {
         return DONE;
     }
-    if !ranges::contain::<F>(&ENCRYPTED_RANGES, 0, headers.destination) || !is_held_to_ranges(headers) {
+    let is_in = |list: EncryptedList| ranges::contain::<F>(&ENCRYPTED_RANGES, list as u16, headers.destination);
+    let is_closed = if is_in(EncryptedList::Pods) { is_held_to_ranges(headers) } else { is_in(EncryptedList::Nodes) && is_own_pod::<F>(&headers.source) };
+    if !is_closed {
         return CONTINUE;
     }
-    // A pod whose node is not known would get the packet by the default route.
+    // A node that is not known, or its pod, would get the packet by the default route.
     let remote = ipcache::resolve::<F>(&headers.destination);
     if remote.tunnel == 0 && is_world(remote.identity) && stranger().sent != Protected::NOTHING {
         DROP

@@ -6,7 +6,7 @@ use crate::{
     load::set_cell,
     pins, plan,
 };
-use ebpf_abi::{Addr6, ConfigCell, Mark, Plain, maps};
+use ebpf_abi::{Addr6, ConfigCell, Listed, LpmKey, Mark, Plain, maps};
 use model::Prefix;
 use std::{
     collections::BTreeMap,
@@ -14,7 +14,7 @@ use std::{
     path::{Path, PathBuf},
 };
 
-pub use ebpf_abi::{EncryptionPeer, Protected, WIREGUARD_PORTS};
+pub use ebpf_abi::{EncryptedList, EncryptionPeer, Protected, WIREGUARD_PORTS};
 
 /// The mark of WireGuard's own packets, and its mask.
 pub const ENCRYPTED_MARK: (u32, u32) = (Mark::ENCRYPTED.0, 0x0f00);
@@ -22,6 +22,13 @@ pub const ENCRYPTED_MARK: (u32, u32) = (Mark::ENCRYPTED.0, 0x0f00);
 pub const DECRYPTED_MARK: u32 = Mark::DECRYPTED.0;
 /// The mark of packets that IPsec must not encrypt.
 pub const PAST_IPSEC_MARK: u32 = Mark::PAST_IPSEC.0;
+
+/// Addresses that are reached only as those of a known node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct EncryptedRange {
+    pub list: EncryptedList,
+    pub range: Prefix,
+}
 
 /// The pinned maps.
 pub struct Maps {
@@ -107,16 +114,22 @@ impl Maps {
     ///
     /// # Errors
     /// As above.
-    pub fn ranges(&mut self) -> Result<Vec<Prefix>, KernelError> {
-        Ok(self.kernel.dump(MapId::EncryptedRanges)?.iter().filter_map(|(key, _)| addr::range_of(key)).collect())
+    pub fn ranges(&mut self) -> Result<Vec<EncryptedRange>, KernelError> {
+        let read = |(key, _): &(Vec<u8>, Vec<u8>)| {
+            let is_of_pods = LpmKey::<Listed>::from_bytes(key)?.addr.rev_nat == EncryptedList::Pods as u16;
+            let list = if is_of_pods { EncryptedList::Pods } else { EncryptedList::Nodes };
+            Some(EncryptedRange { list, range: addr::range_of(key)? })
+        };
+        Ok(self.kernel.dump(MapId::EncryptedRanges)?.iter().filter_map(read).collect())
     }
 
     /// # Errors
     /// As above.
-    pub fn change_ranges(&mut self, new: &[Prefix], gone: &[Prefix]) -> Result<(), KernelError> {
-        let rows: Vec<_> = new.iter().map(|range| (addr::range_key(0, *range), addr::MEMBER.to_vec())).collect();
+    pub fn change_ranges(&mut self, new: &[EncryptedRange], gone: &[EncryptedRange]) -> Result<(), KernelError> {
+        let key = |row: &EncryptedRange| addr::range_key(row.list as u16, row.range);
+        let rows: Vec<_> = new.iter().map(|row| (key(row), addr::MEMBER.to_vec())).collect();
         self.kernel.update(MapId::EncryptedRanges, &rows)?;
-        self.kernel.delete(MapId::EncryptedRanges, &gone.iter().map(|it| addr::range_key(0, *it)).collect::<Vec<_>>())
+        self.kernel.delete(MapId::EncryptedRanges, &gone.iter().map(key).collect::<Vec<_>>())
     }
 }
 

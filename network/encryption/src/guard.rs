@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use datapath::encryption::{EncryptionPeer, Protected};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Protected};
 use model::Prefix;
 
 use crate::peer::{Limits, Peer};
@@ -25,7 +25,7 @@ pub(crate) struct Guard {
     /// Since when more is encrypted for an address than is enforced.
     raised: BTreeMap<IpAddr, Instant>,
     /// When each range last had a node that is not reached in the clear.
-    ranges: BTreeMap<Prefix, Instant>,
+    ranges: BTreeMap<EncryptedRange, Instant>,
 }
 
 /// What holds for an address now; `None` for a new one.
@@ -73,10 +73,24 @@ impl Guard {
         !self.raised.is_empty()
     }
 
-    /// The ranges of nodes in which pods reach only known nodes.
-    pub(crate) fn ranges(&mut self, peers: &[Peer], now: Instant) -> impl Iterator<Item = Prefix> + '_ {
+    /// Takes over the addresses of nodes from an earlier agent. Its other ranges may be of its options.
+    pub(crate) fn restore(&mut self, ranges: impl Iterator<Item = EncryptedRange>, now: Instant) {
+        self.ranges.extend(ranges.filter(|row| row.list == EncryptedList::Nodes).map(|row| (row, now)));
+    }
+
+    /// The ranges of nodes in which pods reach only known nodes. Only in strict mode their own addresses count, because a host outside
+    /// the mesh may get such a one next.
+    pub(crate) fn ranges(
+        &mut self,
+        peers: &[Peer],
+        is_strict: bool,
+        now: Instant,
+    ) -> impl Iterator<Item = EncryptedRange> + '_ {
         for peer in peers {
-            for range in peer.node.pod_cidrs().filter(|range| range.bits() > 0) {
+            let of_pods = peer.node.pod_cidrs().filter(|range| range.bits() > 0);
+            let of_pods = of_pods.map(|range| EncryptedRange { list: EncryptedList::Pods, range });
+            let own = peer.addresses().map(|ip| EncryptedRange { list: EncryptedList::Nodes, range: Prefix::host(ip) });
+            for range in of_pods.chain(own) {
                 if peer.is_clear() {
                     self.ranges.remove(&range)
                 } else {
@@ -84,7 +98,7 @@ impl Guard {
                 };
             }
         }
-        self.ranges.retain(|_, seen| now - *seen < RANGES_STAY);
+        self.ranges.retain(|row, seen| now - *seen < RANGES_STAY && (is_strict || row.list == EncryptedList::Pods));
         self.ranges.keys().copied()
     }
 }
