@@ -13,7 +13,7 @@ const BUSY: Duration = Duration::from_millis(200);
 const IDLE: Duration = Duration::from_secs(2);
 /// Without a change, the pause is at least this many times as long as a round, when busy and otherwise.
 const SHARE: (u32, u32) = (10, 200);
-/// Between two looks at the kernel's messages.
+/// Between two looks at the kernel's messages and the key file.
 const LOOK: Duration = Duration::from_millis(500);
 
 pub(crate) async fn run(encryption: Encryption, nodes: Reader<NodeRow>, alarms: Writer<Alarm>) {
@@ -40,18 +40,18 @@ pub(crate) async fn run(encryption: Encryption, nodes: Reader<NodeRow>, alarms: 
         runtime::sleep(cost).await;
         tokio::select! {
             () = changes.changed() => {}
-            () = removal(&encryption) => {}
+            () = news(&encryption) => {}
             () = encryption.wake.notified() => {}
             () = runtime::sleep(if is_busy { BUSY.max(cost * SHARE.0) } else { IDLE.max(cost * SHARE.1) }) => {}
         }
     }
 }
 
-/// The pause between rounds grows with their cost, and pods are cut off while a rule is missing.
-async fn removal(encryption: &Encryption) {
+/// The pause between rounds grows with their cost, and pods are cut off while a rule or a key is missing.
+async fn news(encryption: &Encryption) {
     loop {
         runtime::sleep(LOOK).await;
-        if encryption.reconciler.try_lock().is_some_and(|mut reconciler| reconciler.note_removals()) {
+        if encryption.reconciler.try_lock().is_some_and(|mut reconciler| reconciler.has_news()) {
             return;
         }
     }

@@ -26,6 +26,7 @@ use crate::guard::Rows;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
 use crate::peer::Peer;
+use crate::published::IPSEC_KEYS;
 use crate::reconciler::Round;
 use crate::{Config, Published, net};
 
@@ -128,17 +129,24 @@ impl Ipsec {
         Ok(Self { keyring, epoch, file_error, states, checked, policies, numbers, boots, seen })
     }
 
-    pub(crate) fn read(&mut self, config: &Config, compares: bool) -> Result<()> {
+    /// Reads the key file, and lets old keys expire. Returns whether the keys have changed.
+    pub(crate) fn follow_keys(&mut self, config: &Config) -> Result<bool> {
+        let before = self.fingerprints();
         if config.options.enable_ipsec_key_watcher {
             self.file_error = self.keyring.follow(config, runtime::wall()).err().map(|error| format!("{error:#}"));
         }
         self.keyring.expire(runtime::wall())?;
+        Ok(before != self.fingerprints())
+    }
+
+    pub(crate) fn read(&mut self, config: &Config, compares: bool) -> Result<()> {
+        self.follow_keys(config)?;
+        self.epoch.follow(&self.keyring)?;
         if compares {
             let mut xfrm = Xfrm::open()?;
             self.states = xfrm.states()?.into_iter().map(|(id, (state, _))| (id, state)).collect();
             self.checked.retain(|id, _| self.states.contains_key(id));
             self.states.iter().try_for_each(|(id, state)| self.epoch.note(*id, state.request))?;
-            self.epoch.retain_keys(|id| self.keyring.get(id).is_some())?;
             let inbound = self.states.iter().filter_map(|(id, state)| Some((id.source, (state.mark? >> 16) as u16)));
             self.numbers = inbound.collect();
             self.policies.read(xfrm.policies()?);
@@ -147,7 +155,17 @@ impl Ipsec {
     }
 
     pub(crate) fn published(&self) -> Published {
-        Published { key_id: self.key_id(), boot_id: Some(Arc::clone(&self.epoch.id)), ..Published::default() }
+        Published {
+            key_id: self.key_id(),
+            boot_id: Some(Arc::clone(&self.epoch.id)),
+            annotations: vec![(IPSEC_KEYS, self.fingerprints().join(","))],
+            ..Published::default()
+        }
+    }
+
+    /// `ID:FINGERPRINT` for each key.
+    fn fingerprints(&self) -> Vec<String> {
+        self.keyring.keys().map(|key| format!("{}:{}", key.id, key.fingerprint())).collect()
     }
 
     fn key_id(&self) -> u8 {
@@ -182,7 +200,18 @@ impl Ipsec {
     }
 
     pub(crate) fn trouble(&self, peer: &Peer) -> Option<&'static str> {
-        self.keyring.get(peer.node.encryption_key).is_none().then_some("this node does not have its key")
+        match self.keyring.get(peer.node.encryption_key) {
+            None => Some("this node does not have its key"),
+            Some(_) => self.shares_no_key(peer).then_some("its key has the same id as ours, but another secret"),
+        }
+    }
+
+    /// Cilium's nodes and those of 0.3.0 do not tell.
+    pub(crate) fn shares_no_key(&self, peer: &Peer) -> bool {
+        let Some(theirs) = peer.node.annotations.get(IPSEC_KEYS) else { return false };
+        let used = self.keyring.get(peer.node.encryption_key).unwrap_or(self.keyring.newest());
+        let wanted = format!("{}:{}", used.id, used.fingerprint());
+        !theirs.split(',').any(|key| key == wanted)
     }
 
     /// Gives each address the number under which its packets find their states.
@@ -205,8 +234,10 @@ impl Ipsec {
         let with_key: BTreeSet<_> = usable.values().flat_map(|peer| peer.addresses()).collect();
         self.seen.retain(|address, _| with_key.contains(address));
         let nodes = || usable.values().map(|peer| &*peer.node);
-        if self.ensure_states(&mut xfrm, round.own, nodes())? == Ensured::WouldRepeatKey {
-            tracing::warn!("IPsec states were lost, so this node and all its peers derive new keys");
+        if self.epoch.repeats_a_secret()
+            || self.ensure_states(&mut xfrm, round.own, nodes())? == Ensured::WouldRepeatKey
+        {
+            tracing::warn!("IPsec states must be made again, so this node and all its peers derive new keys");
             self.checked.clear();
             std::mem::take(&mut self.states).iter().try_for_each(|(id, state)| xfrm.delete_state(id, state))?;
             self.epoch.renew()?;

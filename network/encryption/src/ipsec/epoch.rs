@@ -13,17 +13,25 @@ use std::sync::Arc;
 use anyhow::{Context, Result};
 
 use super::BOOT_ID_LEN;
+use super::key::Key;
+use super::keyring::Keyring;
 use super::xfrm::StateId;
 
 const FILE: &str = "ipsec-epoch";
-/// A line for each of [`Epoch::used`]. It need not outlive a reboot, as the states do not.
+/// A line for each state and each secret that the id has been used with. It need not outlive a reboot, as the states do not.
 const USED_FILE: &str = "ipsec-states";
+const LIVE: &str = "live ";
+const RETIRED: &str = "retired ";
 
 pub(super) struct Epoch {
     file: PathBuf,
     pub(super) id: Arc<str>,
     /// The states that the kernel has had under this id, each with the request id of its key.
     used: BTreeSet<(StateId, u32)>,
+    /// The fingerprints of the secrets in use.
+    live: BTreeSet<String>,
+    /// Those of the secrets that have expired under this id. They stand for their states, of which there are far more.
+    retired: BTreeSet<String>,
 }
 
 impl Epoch {
@@ -33,7 +41,14 @@ impl Epoch {
         let saved = fs::read_to_string(&file).ok().filter(|id| id.len() == BOOT_ID_LEN);
         let id = saved.map_or_else(|| Arc::clone(boot_id), Arc::from);
         let used = fs::read_to_string(state_dir.join(USED_FILE)).unwrap_or_default();
-        let mut epoch = Self { file, id, used: used.lines().filter_map(parse).collect() };
+        let secrets = |word| used.lines().filter_map(|line| line.strip_prefix(word)).map(str::to_owned).collect();
+        let mut epoch = Self {
+            file,
+            id,
+            used: used.lines().filter_map(parse).collect(),
+            live: secrets(LIVE),
+            retired: secrets(RETIRED),
+        };
         if !has_states {
             epoch.renew()?;
         }
@@ -47,6 +62,7 @@ impl Epoch {
             .with_context(|| format!("write {}", self.file.display()))?;
         self.id = id.into();
         self.used.clear();
+        self.retired.clear();
         self.save()
     }
 
@@ -64,16 +80,28 @@ impl Epoch {
         self.used.contains(&(state, request))
     }
 
-    /// Forgets the states of keys that are no longer in use.
-    pub(super) fn retain_keys(&mut self, is_in_use: impl Fn(u8) -> bool) -> Result<()> {
-        let before = self.used.len();
-        self.used.retain(|(state, _)| is_in_use(state.spi));
-        if self.used.len() == before { Ok(()) } else { self.save() }
+    /// Notes which secrets are in use, and forgets the states of the others.
+    pub(super) fn follow(&mut self, keyring: &Keyring) -> Result<()> {
+        let live: BTreeSet<String> = keyring.keys().map(Key::fingerprint).collect();
+        if live == self.live {
+            return Ok(());
+        }
+        self.retired.extend(self.live.difference(&live).cloned());
+        self.live = live;
+        self.used.retain(|(state, _)| keyring.get(state.spi).is_some());
+        self.save()
+    }
+
+    /// Whether a secret has come back after it had expired, as when a rotation is taken back.
+    pub(super) fn repeats_a_secret(&self) -> bool {
+        !self.live.is_disjoint(&self.retired)
     }
 
     fn save(&self) -> Result<()> {
         let path = self.used_file();
-        let text: String = self.used.iter().map(line).collect();
+        let live = self.live.iter().map(|secret| format!("{LIVE}{secret}\n"));
+        let retired = self.retired.iter().map(|secret| format!("{RETIRED}{secret}\n"));
+        let text: String = live.chain(retired).chain(self.used.iter().map(line)).collect();
         atomic_file::write(&path, &text, atomic_file::PUBLIC).with_context(|| format!("write {}", path.display()))
     }
 
@@ -117,8 +145,22 @@ mod tests {
         let mut first = open(false);
         [1, 2].into_iter().for_each(|spi| first.note(state(spi), 7).unwrap());
         assert!(open(true).has_had(state(1), 7) && !open(true).has_had(state(1), 8));
-        first.retain_keys(|spi| spi == 2).unwrap();
-        assert!(!open(true).has_had(state(1), 7) && open(true).has_had(state(2), 7));
         assert!(!open(false).has_had(state(2), 7), "a new id has new keys");
+    }
+
+    #[test]
+    fn a_secret_that_comes_back_needs_a_new_id_also_after_a_restart() {
+        let folder = tempfile::tempdir().unwrap();
+        let open = || Epoch::open(folder.path(), &"b".repeat(BOOT_ID_LEN).into(), true).unwrap();
+        let repeats = |ids: &[u8]| {
+            let key = |id: &u8| (format!("{id}+ rfc4106(gcm(aes)) {} 128", id.to_string().repeat(40)), None::<u64>);
+            let saved = serde_json::json!({"version": 1, "keys": Vec::from_iter(ids.iter().map(key))});
+            fs::write(folder.path().join("ipsec-keys.json"), saved.to_string()).unwrap();
+            open().follow(&Keyring::restore(folder.path())).unwrap();
+            open().repeats_a_secret()
+        };
+        assert_eq!([&[1][..], &[1, 2], &[2, 1], &[2], &[2, 1]].map(repeats), [false, false, false, false, true]);
+        open().renew().unwrap();
+        assert!(!repeats(&[2, 1]));
     }
 }

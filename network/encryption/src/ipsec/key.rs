@@ -66,6 +66,15 @@ impl Key {
         }
     }
 
+    /// Tells secrets apart, and may be published.
+    pub(super) fn fingerprint(&self) -> String {
+        let secrets = match &self.algorithms {
+            Algorithms::Aead { cipher, .. } => cipher.bytes.clone(),
+            Algorithms::Separate { authentication, cipher } => [&authentication.bytes[..], &cipher.bytes].concat(),
+        };
+        HEX.encode(&digest(&SHA256, &[b"causeway fingerprint", &secrets[..]].concat()).as_ref()[..8])
+    }
+
     pub(super) fn algorithm(&self) -> &str {
         let (Algorithms::Aead { cipher, .. } | Algorithms::Separate { cipher, .. }) = &self.algorithms;
         &cipher.name
