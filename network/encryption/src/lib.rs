@@ -17,6 +17,7 @@ mod kernel_rows;
 mod metrics;
 mod obstacle;
 mod options;
+mod other_addresses;
 mod peer;
 mod published;
 mod reconciler;

@@ -8,7 +8,8 @@ use crate::reconciler::Reconciler;
 
 pub(crate) fn of(reconciler: &Reconciler) -> Vec<MetricFamily> {
     let count = |wanted: &str| reconciler.states().filter(|(_, state)| *state == wanted).count() as f64;
-    let states = ["encrypted", "starting", "clear", "blocked"].map(|state| (vec![state.to_owned()], count(state)));
+    let states = ["encrypted", "starting", "unreachable", "clear", "blocked"]
+        .map(|state| (vec![state.to_owned()], count(state)));
     let mut all =
         vec![gauge("causeway_encryption_nodes", "Other nodes, by how they are reached", &["state"], states.into())];
     if let Some(ipsec) = reconciler.ipsec() {

@@ -26,6 +26,8 @@ pub(crate) struct Peer {
     pub(crate) floor: Limits,
     /// It is still reached in the clear, as before, because it is not certain yet that it can decrypt.
     pub(crate) is_waiting: bool,
+    /// Those of its [other addresses](crate::other_addresses) from which it may send.
+    pub(crate) other_addresses: Vec<IpAddr>,
 }
 
 impl Config {
@@ -97,7 +99,7 @@ impl Peer {
             Some(Obstacle::DoesNotEncrypt) => allowed,
             Some(_) => Limits::STRANGER,
         };
-        Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false }
+        Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false, other_addresses: Vec::new() }
     }
 
     /// Whether packets to it may stay in the clear until it can decrypt.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use model::{AddressKind, Node};
 
 use crate::options::NodeSelector;
-use crate::store_ports;
+use crate::{other_addresses, store_ports};
 
 /// `pods` or `nodes`. Cilium's nodes do not have it, and send what is between a pod and a node in the clear.
 pub(crate) const SCOPE: &str = "causeway/encrypts";
@@ -15,6 +15,8 @@ pub(crate) const SCOPE: &str = "causeway/encrypts";
 pub(crate) const SPARE_KEY: &str = "causeway/wireguard-spare-key";
 /// `leaving` or `returning`, while the node replaces its key.
 pub(crate) const ROTATION: &str = "causeway/wireguard-rotation";
+/// The ids and fingerprints of the node's keys for IPsec.
+pub(crate) const IPSEC_KEYS: &str = "causeway/ipsec-keys";
 /// In place of the id of a key.
 pub(crate) const WIREGUARD_KEY_ID: u8 = 255;
 
@@ -42,7 +44,8 @@ impl Published {
         if let Some(boot_id) = &self.boot_id {
             node.boot_id = Arc::clone(boot_id);
         }
-        let optional = [SPARE_KEY, ROTATION, store_ports::ANNOTATION, Node::HELD_EXTERNAL_IPS];
+        let optional =
+            [SPARE_KEY, ROTATION, store_ports::ANNOTATION, Node::HELD_EXTERNAL_IPS, other_addresses::ANNOTATION];
         node.annotations.retain(|name, _| !optional.contains(&name.as_str()));
         let held = node.ips(AddressKind::ExternalIp).filter(|ip| self.held.contains(ip));
         let held: Vec<String> = held.map(|ip| ip.to_string()).collect();

@@ -1,6 +1,6 @@
 //! One round: from the nodes to the maps, and to WireGuard or IPsec.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
-use datapath::encryption::{EncryptionPeer, Maps};
-use model::{NewDefault, Node, Prefix, Source};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
+use model::{NewDefault, Node, Source};
 use netlink::Netlink;
 use statedb::Snapshot;
 use tables::{Alarm, NodeRow};
@@ -18,11 +18,11 @@ use crate::guard::{self, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
-use crate::peer::{Limits, Peer};
+use crate::peer::{self, Limits, Peer};
 use crate::removals::Removals;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
-use crate::{Config, Published};
+use crate::{Config, Published, other_addresses};
 
 /// How often the kernel is read, to undo what others have changed.
 const COMPARE: Duration = Duration::from_secs(60);
@@ -54,11 +54,11 @@ pub(crate) struct Reconciler {
     maps: Maps,
     removals: Removals,
     store_ports: StorePorts,
-    /// The addresses on the node's devices when the kernel was last read.
-    held: BTreeSet<IpAddr>,
+    /// The addresses on the node's devices when the kernel was last read, each with its device.
+    held: Vec<(u32, IpAddr)>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
-    ranges: KernelRows<Prefix, ()>,
+    ranges: KernelRows<EncryptedRange, ()>,
     own: Arc<Node>,
     peers: Vec<Peer>,
     /// Since when the node is turning encryption on.
@@ -82,7 +82,7 @@ impl Reconciler {
         let mut reconciler = Self {
             removals: Removals::watch(kind)?,
             store_ports: StorePorts::default(),
-            held: BTreeSet::new(),
+            held: Vec::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
             config,
@@ -95,11 +95,22 @@ impl Reconciler {
             compared: None,
         };
         reconciler.read_kernel()?;
+        reconciler.guard.restore(reconciler.ranges.rows.keys().copied(), runtime::now());
         Ok(reconciler)
     }
 
+    /// Whether a round is due that no change of a node will announce.
+    pub(crate) fn has_news(&mut self) -> bool {
+        // The round reports an error.
+        let has_other_keys = match &mut self.method {
+            Method::Ipsec(ipsec) => ipsec.follow_keys(&self.config).unwrap_or(true),
+            Method::Wireguard(_) => false,
+        };
+        self.note_removals() || has_other_keys
+    }
+
     /// Whether somebody has removed something from the kernel. The next round then compares everything.
-    pub(crate) fn note_removals(&mut self) -> bool {
+    fn note_removals(&mut self) -> bool {
         let has_lost = self.removals.take();
         self.compared.take_if(|_| has_lost);
         has_lost
@@ -122,6 +133,7 @@ impl Reconciler {
         if self.own.addresses != own_before.addresses {
             self.held = held_addresses()?;
         }
+        other_addresses::admit(&mut self.peers, &self.own, self.held.iter().map(|(_, ip)| *ip));
         let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
         let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);
         let store_ports = &self.store_ports.exempt;
@@ -134,8 +146,9 @@ impl Reconciler {
         self.maps.change_peers(&steps.put, &steps.delete)?;
         let given = &self.config.options.encryption_strict_egress_cidr;
         let fixed = if given.is_empty() { &self.config.pools } else { given };
-        let ranges: BTreeMap<_, _> =
-            self.guard.ranges(&self.peers, now).chain(fixed.iter().copied()).map(|range| (range, ())).collect();
+        let fixed = fixed.iter().map(|range| EncryptedRange { list: EncryptedList::Pods, range: *range });
+        let of_peers = self.guard.ranges(&self.peers, self.config.options.enable_encryption_strict_mode_egress, now);
+        let ranges: BTreeMap<_, _> = of_peers.chain(fixed).map(|range| (range, ())).collect();
         let steps = self.ranges.steps(&ranges, is_complete);
         self.maps.change_ranges(&Vec::from_iter(steps.put.into_iter().map(|(range, ())| range)), &steps.delete)?;
         match &mut self.method {
@@ -205,7 +218,12 @@ impl Reconciler {
             Method::Wireguard(it) => it.published(&self.config),
             Method::Ipsec(it) => it.published(),
         };
-        published.held.clone_from(&self.held);
+        published.held = self.held.iter().map(|(_, ip)| *ip).collect();
+        let others: Vec<String> =
+            other_addresses::of_own(&self.own, &self.held).iter().map(IpAddr::to_string).collect();
+        if matches!(self.method, Method::Wireguard(_)) && !others.is_empty() {
+            published.annotations.push((other_addresses::ANNOTATION, others.join(",")));
+        }
         if self.config.options.encrypt_node {
             let ports: Vec<String> = self.store_ports.exempt.iter().map(u16::to_string).collect();
             published.annotations.push((store_ports::ANNOTATION, ports.join(",")));
@@ -225,18 +243,26 @@ impl Reconciler {
         if let Method::Ipsec(it) = &self.method { Some(it) } else { None }
     }
 
-    /// One word for each node: `encrypted`, `starting`, `clear` or `blocked`.
+    /// One word for each node: `encrypted`, `starting`, `unreachable`, `clear` or `blocked`.
     pub(crate) fn states(&self) -> impl Iterator<Item = (&Peer, &'static str)> {
         self.peers.iter().map(|peer| {
             let in_force = peer.addresses().next().and_then(|ip| guard::in_force(&self.rows.rows, false, ip));
             let state = match peer.obstacle {
                 Some(_) if peer.limits == Limits::CLEAR => "clear",
                 Some(_) => "blocked",
+                None if !peer.is_waiting && self.cannot_decrypt(peer) => "unreachable",
                 None if in_force == Some(peer.limits) => "encrypted",
                 None => "starting",
             };
             (peer, state)
         })
+    }
+
+    fn cannot_decrypt(&self, peer: &Peer) -> bool {
+        match &self.method {
+            Method::Wireguard(wireguard) => !wireguard.has_any_handshake(peer),
+            Method::Ipsec(ipsec) => ipsec.shares_no_key(peer),
+        }
     }
 
     pub(crate) fn status(&mut self) -> Result<EncryptionStatus> {
@@ -305,12 +331,21 @@ impl Reconciler {
             );
             notices.push(Some(Alarm::notice("encryption/store-ports", text)));
         }
+        let others = other_addresses::of_own(&self.own, &self.held);
+        let is_exposed = self.config.options.is_strict() && peer::scope(&self.own) != Some("nodes");
+        if let Some(first) = others.first().filter(|_| is_exposed) {
+            let text = format!(
+                "packets for {first} are NOT encrypted, because this node's record lacks that address: unless it moves between \
+                 nodes, list it as an ExternalIP of the Node"
+            );
+            notices.push(Some(Alarm::notice("encryption/other-address", text)));
+        }
         notices.into_iter().flatten().collect()
     }
 }
 
 /// Without those of the link, of which each pod's device has one.
-fn held_addresses() -> Result<BTreeSet<IpAddr>> {
-    let addresses = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr());
-    Ok(addresses.filter(|ip| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())).collect())
+fn held_addresses() -> Result<Vec<(u32, IpAddr)>> {
+    let addresses = Netlink::open()?.addresses(None)?.into_iter().map(|(device, net)| (device, net.addr()));
+    Ok(addresses.filter(|(_, ip)| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())).collect())
 }

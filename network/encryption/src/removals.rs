@@ -1,4 +1,5 @@
-//! Notices that somebody has removed routing rules, routes or IPsec's state from the kernel, as network managers do when they start.
+//! Notices that somebody has removed routing rules, routes or IPsec's state from the kernel, as network managers do when they start,
+//! or has changed the node's addresses.
 
 use std::io;
 
@@ -8,8 +9,12 @@ use netlink_packet_core::NetlinkBuffer;
 use netlink_sys::protocols::{NETLINK_ROUTE, NETLINK_XFRM};
 use netlink_sys::{Socket, SocketAddr};
 
-// From linux/rtnetlink.h: the routes and rules of both families.
-const ROUTE_GROUPS: &[u32] = &[7, 8, 11, 19];
+// From linux/rtnetlink.h: the addresses, routes and rules of both families.
+const ROUTE_GROUPS: &[u32] = &[5, 7, 8, 9, 11, 19];
+const ADDRESS_CHANGES: [u16; 2] = [20, 21];
+/// In the header of an address. Each pod's device has one whose scope is not this.
+const GLOBAL_SCOPE: u8 = 0;
+const SCOPE_OFFSET: usize = 3;
 const DELETE_ROUTE: u16 = 25;
 const DELETE_RULE: u16 = 33;
 /// What a route's header has in place of a table above 255, such as ours.
@@ -62,6 +67,9 @@ impl Removals {
         let number = message.message_type();
         let table = message.payload().get(TABLE_OFFSET).copied();
         match self.kind {
+            Kind::Wireguard if ADDRESS_CHANGES.contains(&number) => {
+                message.payload().get(SCOPE_OFFSET) == Some(&GLOBAL_SCOPE)
+            }
             Kind::Wireguard => number == DELETE_RULE || (number == DELETE_ROUTE && table == Some(WIDE_TABLE)),
             Kind::Ipsec => XFRM_DELETES.contains(&number),
         }

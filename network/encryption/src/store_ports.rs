@@ -29,8 +29,11 @@ impl StorePorts {
     }
 }
 
-pub(crate) fn is_published(node: &Node, port: u16) -> bool {
-    node.annotations.get(ANNOTATION).is_some_and(|ports| ports.split(',').any(|text| text.parse() == Ok(port)))
+/// All ports that a node leaves clear. One that does not publish those of its options is taken to have `ours`.
+pub(crate) fn exempted_by(node: &Node, ours: &[u16]) -> BTreeSet<u16> {
+    let of_options = node.cluster_options().map_or_else(|| ours.to_vec(), |options| options.clear_ports().collect());
+    let of_stores = node.annotations.get(ANNOTATION).into_iter().flat_map(|ports| ports.split(','));
+    of_stores.filter_map(|text| text.parse().ok()).chain(of_options).collect()
 }
 
 #[cfg(test)]

@@ -136,6 +136,12 @@ impl Wireguard {
         PublicKey::parse(&node.wireguard_pub_key).is_some_and(|key| self.devices[MAIN].view().has_answered(&key))
     }
 
+    /// During a rotation the spare device carries the packets.
+    pub(crate) fn has_any_handshake(&self, peer: &Peer) -> bool {
+        let mut devices = self.devices.iter().zip(keys_of(peer));
+        devices.any(|(device, key)| key.is_some_and(|key| device.view().has_answered(&key)))
+    }
+
     pub(crate) fn silent_since(&self, node: &Node) -> Option<Instant> {
         self.silent.get(&PublicKey::parse(&node.wireguard_pub_key)?).copied()
     }

@@ -82,7 +82,8 @@ impl DownNodes {
         let (down, others, port) = (self.overlay.len(), self.others, self.tunnel_port);
         Some(format!(
             "{down} of {others} other nodes: the node answers at its address, but not through the overlay, so pods do not \
-             reach pods there: {}; open UDP port {port} between the nodes, in both directions",
+             reach pods there: {}; open UDP port {port} between the nodes, in both directions, or with encryption see \
+             `causeway encrypt status`",
             names(&self.overlay)?
         ))
     }

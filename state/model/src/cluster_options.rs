@@ -10,6 +10,8 @@ const ANNOTATION: &str = "causeway/options";
 const WIREGUARD: &str = "enable-wireguard";
 const IPSEC: &str = "enable-ipsec";
 const CLEAR_CLUSTERS: &str = "encryption-clear-clusters";
+const CLEAR_PORTS: &str = "node-encryption-clear-ports";
+const USUAL_CLEAR_PORTS: &str = "2379,2380,2381,6443,12379,12380";
 const PROTOCOL: &str = "tunnel-protocol";
 const PORT: &str = "tunnel-port";
 
@@ -18,7 +20,7 @@ const OF_ENCRYPTION: [(&str, &str); 8] = [
     (WIREGUARD, "false"),
     (IPSEC, "false"),
     ("encrypt-node", "false"),
-    ("node-encryption-clear-ports", "2379,2380,2381,6443,12379,12380"),
+    (CLEAR_PORTS, USUAL_CLEAR_PORTS),
     ("enable-encryption-strict-mode-egress", "false"),
     ("enable-encryption-strict-mode-ingress", "false"),
     ("encryption-strict-egress-cidr", ""),
@@ -68,6 +70,10 @@ impl ClusterOptions {
 
     pub fn has_ipsec(&self) -> bool {
         self.get(IPSEC) == Some("true")
+    }
+
+    pub fn clear_ports(&self) -> impl Iterator<Item = u16> {
+        self.get(CLEAR_PORTS).unwrap_or(USUAL_CLEAR_PORTS).split(',').filter_map(|port| port.parse().ok())
     }
 
     /// These options, with the encryption of a node that has begun to encrypt before all others have.

@@ -86,7 +86,10 @@ fn wireguard_is_turned_on_and_rotated_in_a_running_mesh() {
 
 #[test]
 fn strict_mode_has_no_clear_phase() {
-    Steps::on(|| Cluster::start(&[])).step_mut("a closed port", faults::strict_mode_meets_a_closed_port).run();
+    Steps::on(|| Cluster::start(&[]))
+        .stage_mut("a closed port", faults::strict_mode_meets_a_closed_port)
+        .stage_mut("a lease that ends", faults::a_node_that_has_gone_stays_closed)
+        .run();
 }
 
 #[test]
@@ -116,6 +119,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .in_both_families("fragments", ways::encrypted_fragments_pass)
         .step("an external address", ways::an_external_address_is_covered)
+        .step("a floating address", ways::a_floating_address_answers)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }
@@ -148,13 +152,18 @@ fn in_guest_ipsec_covers_every_way_through_the_tunnel() {
 fn in_guest_ipsec_covers_native_routing() {
     let folder = tempfile::tempdir().expect("a folder");
     let method = Method::ipsec(folder.path());
-    Steps::on(|| method.at_the_edge(&["--routing-mode=native", "--auto-direct-node-routes"]))
-        // With native routing, IPsec covers only what is between pods, and nodes probe each other's pods.
-        .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 77))
-        .in_both_families("node ports", ways::node_ports)
-        .in_both_families("forged packets", ways::forged_packets_are_dropped)
-        .step_mut("lost states", faults::lost_states_get_new_keys)
-        .run();
+    let file = folder.path().join("keys");
+    Steps::on(|| {
+        method.at_the_edge(&["--routing-mode=native", "--auto-direct-node-routes", "--ipsec-key-rotation-duration=2s"])
+    })
+    // With native routing, IPsec covers only what is between pods, and nodes probe each other's pods.
+    .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 77))
+    .in_both_families("node ports", ways::node_ports)
+    .in_both_families("forged packets", ways::forged_packets_are_dropped)
+    .step_mut("lost states", faults::lost_states_get_new_keys)
+    .step("a rotation that is taken back", |cluster| faults::a_secret_that_returns_gets_new_keys(cluster, &file))
+    .destructive_step("two secrets", |cluster| faults::one_id_with_two_secrets_is_named(cluster, &file))
+    .run();
 }
 
 fn through_the_tunnel(method: &Method, overhead: usize) {

@@ -22,6 +22,8 @@ pub(super) const SPARE: usize = 1;
 /// Makes a device start a handshake, and repeat it until it succeeds. Otherwise a node whose first try came before its peer
 /// knew it would wait five seconds, and nobody could tell a blocked port from an idle peer.
 const FIRST_KEEPALIVE: u16 = 5;
+/// For the other node of each pair. A try restarts the timers of both, so with equal times all later ones would cross, and fail.
+const FIRST_KEEPALIVE_OF_OTHER: u16 = 7;
 
 #[derive(Default)]
 pub(super) struct Plan {
@@ -76,6 +78,8 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
     plan.ways = vec![MAIN; peers.len()];
     for at in order {
         let (peer, [Some(main), spare]) = (&peers[at], keys[at]) else { continue };
+        let goes_first = (&config.own.cluster, &config.own.name) < (&peer.node.cluster, &peer.node.name);
+        let first_keepalive = if goes_first { FIRST_KEEPALIVE } else { FIRST_KEEPALIVE_OF_OTHER };
         let theirs = Phase::of(&peer.node);
         let spare = spare.filter(|key| (phase.is_some() || theirs.is_some()) && !plan.peers[SPARE].contains_key(key));
         // A handshake with its new key would tell a node that rotates too that it may come back to the key that we are about to drop.
@@ -85,9 +89,9 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
             let address = peer.node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
             let wanted = PeerConfig {
                 endpoint: address.map(|ip| SocketAddr::new(ip, WIREGUARD_PORTS[device])),
-                allowed: allowed(config, &peer.node).filter(|range| taken[device].insert(*range)).collect(),
+                allowed: allowed(config, peer).filter(|range| taken[device].insert(*range)).collect(),
                 keepalive: if keepalive == 0 && !views[device].has_answered(&key) {
-                    FIRST_KEEPALIVE
+                    first_keepalive
                 } else {
                     keepalive
                 },
@@ -104,11 +108,15 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
 }
 
 /// A remote cluster's nodes have only its own addresses: `clustermesh` refuses the others.
-fn allowed<'a>(config: &Config, node: &'a Node) -> impl Iterator<Item = IpNet> + 'a {
+fn allowed<'a>(config: &Config, Peer { node, other_addresses, .. }: &'a Peer) -> impl Iterator<Item = IpNet> + 'a {
     let is_native = config.datapath.native_routing;
     let addresses = node.addresses.iter().filter(move |it| is_native || it.kind != AddressKind::CiliumInternalIp);
     let pods = node.pod_cidrs().filter(move |range| is_native && range.bits() > 0);
-    addresses.map(|address| address.ip.into()).chain(pods.map(crate::net))
+    addresses
+        .map(|address| address.ip)
+        .chain(other_addresses.iter().copied())
+        .map(IpNet::from)
+        .chain(pods.map(crate::net))
 }
 
 #[cfg(test)]
@@ -130,6 +138,17 @@ mod tests {
         let found =
             obstacles(&config, PublicKey([1; 32]), &view, &nodes.map(|(at, number, key)| with_key(at, number, key)));
         assert_eq!(found.iter().map(Option::is_none).collect::<Vec<_>>(), [false, true, false, true, false, false]);
+    }
+
+    #[test]
+    fn two_nodes_try_their_first_handshake_at_different_intervals() {
+        let interval = |own, other| {
+            let config = Config { own: node("east", own, None), ..config(&["--enable-wireguard"]) };
+            let peer = Peer::new(&config, &config.own, with_key("east", other, 7), None);
+            let view = View { peers: &BTreeMap::new(), handshakes: &BTreeMap::new() };
+            plan(&config, None, &[peer], &[view, view]).peers[MAIN][&PublicKey([7; 32])].keepalive
+        };
+        assert_ne!(interval(1, 2), interval(2, 1));
     }
 
     /// Cilium's issue 46687: a node joins with the address of one whose record is still there.

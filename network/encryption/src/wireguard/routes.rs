@@ -22,9 +22,11 @@ const NODES: u32 = 2054;
 const PODS: u32 = 2055;
 /// With node encryption: the addresses of nodes, for all packets.
 const HOSTS: u32 = 2056;
-/// From here on, one table for each of our [store ports](store_ports): the nodes that do not exempt it.
-const LACK_STORE_PORT: u32 = 2057;
-const TABLES: RangeInclusive<u32> = NODES..=LACK_STORE_PORT + store_ports::MOST as u32 - 1;
+/// From here on, one table for each port that this node leaves clear: the nodes that do not.
+const LACK_CLEAR_PORT: u32 = 2057;
+/// Eight are of the options.
+const MOST_CLEAR_PORTS: u32 = 8 + store_ports::MOST as u32;
+const TABLES: RangeInclusive<u32> = NODES..=LACK_CLEAR_PORT + MOST_CLEAR_PORTS - 1;
 const PRIORITIES: RangeInclusive<u32> = 90..=95;
 
 const TCP: u8 = 6;
@@ -79,6 +81,12 @@ fn sources(config: &Config, own: &Node) -> [Option<IpAddr>; 2] {
     [false, true].map(|is_ipv6| all.iter().copied().find(|ip| ip.is_ipv6() == is_ipv6))
 }
 
+/// Each behind its table.
+fn clear_ports<'a>(config: &'a Config, round: &'a Round<'_>) -> impl Iterator<Item = (u32, u16)> + 'a {
+    let ports = config.datapath.clear_ports.iter().chain(round.store_ports).copied();
+    (LACK_CLEAR_PORT..).zip(ports).filter(|(_, port)| *port != 0)
+}
+
 fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTreeMap<(u32, IpNet), NextHop> {
     let (sources, mut routes) = (sources(config, round.own), BTreeMap::new());
     let mut add = |table, destination: IpNet, device: Option<u32>| {
@@ -93,15 +101,14 @@ fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTr
         if peer.is_clear() {
             peer.all_addresses().for_each(|address| add(NODES, address.into(), None));
         } else if peer.is_encrypted() {
-            let mut tables = vec![NODES];
+            peer.all_addresses().for_each(|address| add(NODES, address.into(), Some(*device)));
             if peer.limits.sent == Protected::ALL {
-                tables.push(HOSTS);
-                let of_ports = (LACK_STORE_PORT..).zip(round.store_ports);
-                let lacking = of_ports.filter(|(_, port)| !store_ports::is_published(&peer.node, **port));
-                tables.extend(lacking.map(|(table, _)| table));
-            }
-            for table in tables {
-                peer.all_addresses().for_each(|address| add(table, address.into(), Some(*device)));
+                let theirs = store_ports::exempted_by(&peer.node, &config.datapath.clear_ports);
+                let lacking = clear_ports(config, round).filter(|(_, port)| !theirs.contains(port));
+                for table in lacking.map(|(table, _)| table).chain([HOSTS]) {
+                    let addresses = peer.all_addresses().chain(peer.other_addresses.iter().copied());
+                    addresses.for_each(|address| add(table, address.into(), Some(*device)));
+                }
             }
             let pods = peer.node.pod_cidrs().filter(|range| config.datapath.native_routing && range.bits() > 0);
             pods.for_each(|range| add(PODS, net(range), Some(*device)));
@@ -136,11 +143,9 @@ fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
                 let rule = Rule { protocol: Some(TCP), ..rule };
                 [Rule { source_port: Some(port), ..rule.clone() }, Rule { destination_port: Some(port), ..rule }]
             };
-            for (table, port) in (LACK_STORE_PORT..).zip(round.store_ports) {
-                rules.extend(both_ways(*port, rule(2, RuleTarget::Table(table))));
-            }
-            for port in datapath.clear_ports.iter().filter(|port| **port != 0).chain(round.store_ports) {
-                rules.extend(both_ways(*port, rule(3, RuleTarget::Goto(*PRIORITIES.end()))));
+            for (table, port) in clear_ports(config, round) {
+                rules.extend(both_ways(port, rule(2, RuleTarget::Table(table))));
+                rules.extend(both_ways(port, rule(3, RuleTarget::Goto(*PRIORITIES.end()))));
             }
             rules.push(Rule { without_mark: Some(ENCRYPTED_MARK), ..rule(4, RuleTarget::Table(HOSTS)) });
         }

@@ -1,5 +1,6 @@
 //! Mistakes and accidents, none of which may let a packet out in the clear.
 
+use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
@@ -10,7 +11,7 @@ use testbed::{Wiretap, wait_until};
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
 use super::life::shows;
-use super::{CONVERGE, restart_with, wait_for_states};
+use super::{CONVERGE, restart_with, wait_for_states, write_ipsec_key};
 use crate::traffic::drops::Reason;
 
 const NODES: [&str; 2] = ["east-1", "east-2"];
@@ -30,9 +31,23 @@ pub(super) fn strict_mode_meets_a_closed_port(cluster: &mut Cluster) -> Result<(
     let wiretap = Wiretap::start(&cluster.mesh.plan)?;
     cluster.client.gets_no_answer(cluster.far.at(false, PORT))?;
     cluster.far.gets_no_answer(cluster.client.at(false, PORT))?;
+    wait_for_states(&cluster.mesh, &NODES, &["unreachable"])?;
     cluster.nodes.iter().try_for_each(|node| node.run("nft delete table inet wall").map(drop))?;
     pods_talk(cluster, CONVERGE)?;
     wiretap.stop()?.check_encrypted()
+}
+
+/// Regression: its address was then one outside the mesh, which pods reached in the clear.
+pub(super) fn a_node_that_has_gone_stays_closed(cluster: &mut Cluster) -> Result<()> {
+    let to = cluster.nodes[1].at(false, PORT);
+    wait_until("a pod reaches the node", SETTLE, || cluster.client.connect(to)?.echo())?;
+    cluster.mesh.agents.get_mut("east-2").context("an agent")?.kill()?;
+    cluster.mesh.stores["east"].etcdctl(&["del", "cilium/state/nodes/v1/east/east-2"])?;
+    wait_for_states(&cluster.mesh, &["east-1"], &[])?;
+    wait_until("it is closed", SETTLE, || cluster.client.is_dropped(to, Reason::Unencrypted))?;
+    restart_with(&mut cluster.mesh, "east-1", &[])?;
+    cluster.client.is_dropped(to, Reason::Unencrypted).context("after a restart")?;
+    cluster.nodes[0].connect(to)?.echo().context("the host could not join again")
 }
 
 /// Regression: two nodes with one key took each other for nodes that do not encrypt.
@@ -63,13 +78,16 @@ pub(super) fn a_deleted_rule_comes_back(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+fn ipsec_keys(cluster: &Cluster) -> Result<String> {
+    cluster.nodes[1].run("ip xfrm state | awk '/aead/ { print $3 }'")
+}
+
 /// Regression: new states of IPsec had the former keys, so the other node took their packets for replays.
 pub(super) fn lost_states_get_new_keys(cluster: &mut Cluster) -> Result<()> {
-    let keys = |cluster: &Cluster| cluster.nodes[1].run("ip xfrm state | awk '/aead/ { print $3 }'");
     let to_first = format!("ip xfrm state deleteall dst {}", cluster.nodes[0].ip(false));
     for (is_agent_down, damage) in [(false, "ip xfrm state flush"), (true, "ip xfrm state flush"), (true, &to_first)] {
         pods_talk(cluster, CONVERGE)?;
-        let before = keys(cluster)?;
+        let before = ipsec_keys(cluster)?;
         if is_agent_down {
             cluster.mesh.agents.get_mut("east-2").context("an agent")?.stop()?;
         }
@@ -78,8 +96,41 @@ pub(super) fn lost_states_get_new_keys(cluster: &mut Cluster) -> Result<()> {
             cluster.mesh.restart(|parts| parts.agents.get_mut("east-2"))?;
         }
         pods_talk(cluster, CONVERGE).with_context(|| format!("{damage}, with the agent down: {is_agent_down}"))?;
-        let now = keys(cluster)?;
+        let now = ipsec_keys(cluster)?;
         ensure!(!before.is_empty() && before.lines().all(|key| !now.contains(key)), "a key is used a second time");
     }
     Ok(())
+}
+
+/// Regression: the states of the first key were made again as they had been, with sequence numbers from 1.
+pub(super) fn a_secret_that_returns_gets_new_keys(cluster: &Cluster, file: &Path) -> Result<()> {
+    let has_only = |spi: &str| {
+        wait_until(&format!("all states have the SPI {spi}"), CONVERGE, || {
+            let all = cluster.nodes[1].run("ip xfrm state | awk '/ spi / { print $4 }' | sort -u")?;
+            ensure!(all.trim() == spi, "{all}");
+            Ok(())
+        })
+    };
+    let first = std::fs::read(file)?;
+    let before = ipsec_keys(cluster)?;
+    write_ipsec_key(file, 1)?;
+    has_only("0x00000001")?;
+    // It makes the agent read the kernel, as it does each minute.
+    cluster.nodes[1].run("ip xfrm policy add dir out src 192.0.2.1 dst 192.0.2.2; ip xfrm policy delete dir out src 192.0.2.1 dst 192.0.2.2; sleep 2")?;
+    std::fs::write(file, first)?;
+    has_only("0x0000000f")?;
+    pods_talk(cluster, CONVERGE)?;
+    let now = ipsec_keys(cluster)?;
+    ensure!(!before.is_empty() && before.lines().all(|key| !now.contains(key)), "a key is used a second time");
+    Ok(())
+}
+
+/// Regression: both nodes showed `encrypted`, and an alarm asked for the tunnel's port.
+pub(super) fn one_id_with_two_secrets_is_named(cluster: &mut Cluster, file: &Path) -> Result<()> {
+    let other = file.with_file_name("other-keys");
+    write_ipsec_key(&other, 3)?;
+    restart_with(&mut cluster.mesh, "east-2", &[format!("--ipsec-key-file={}", other.display())])?;
+    write_ipsec_key(file, 3)?;
+    wait_for_states(&cluster.mesh, &NODES, &["unreachable"])?;
+    shows(&cluster.mesh, "east-1", "it has another IPsec key")
 }

@@ -212,5 +212,22 @@ pub(super) fn stores_are_reached_without_a_key(cluster: &mut Cluster) -> Result<
     restart_with(&mut cluster.mesh, "east-2", &["--node-encryption-mesh-ports=32379".to_owned()])?;
     wait_for_states(&cluster.mesh, &["east-1", "east-2"], &["encrypted"])?;
     takes(cluster, 12479, "causeway_wg0").context("a port that only the client has")?;
-    takes(cluster, 32379, "causeway_wg0").context("a port that only the server has")
+    takes(cluster, 32379, "causeway_wg0").context("a port that only the server has")?;
+
+    restart_with(&mut cluster.mesh, "east-2", &["--node-encryption-clear-ports=2379,9000".to_owned()])?;
+    takes(cluster, 9000, "causeway_wg0").context("an option of the server alone")?;
+    takes(cluster, 6443, "causeway_wg0").context("an option of the client alone")
+}
+
+/// Regression: the answers from it took WireGuard, and the other node did not accept their source.
+pub(super) fn a_floating_address_answers(cluster: &Cluster) -> Result<()> {
+    const FLOATING: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 113);
+    let Cluster { client, nodes: [node, other], .. } = cluster;
+    other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
+    for from in [client, node] {
+        wait_until(&format!("{} gets an answer", from.netns), SETTLE, || {
+            from.connect((FLOATING, PORT).into())?.echo()
+        })?;
+    }
+    other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
 }
