@@ -69,6 +69,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .step("forged for a load balancer", ways::a_pods_address_is_forged_for_no_destination)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
         .step("priority", the_program_goes_before_other_work)

@@ -118,6 +118,22 @@ pub(super) fn forged_packets_are_dropped(cluster: &Cluster, ipv6: bool) -> Resul
     cluster.capture.expecting_clear(|| forge_packets(cluster, ipv6))
 }
 
+/// Regression: a load balancer took it on to a pod, with the identity of its source.
+pub(super) fn a_pods_address_is_forged_for_no_destination(cluster: &Cluster) -> Result<()> {
+    let Cluster { far, outside, nodes: [node, _], .. } = cluster;
+    let from = far.at(false, 40_000);
+    let to = SocketAddr::from(([198, 51, 100, 9], PORT));
+    outside.run(&format!("ip route replace {} via {}", host(to.ip()), node.ip(false)))?;
+    let before = dropped(&cluster.mesh, "east-1")?;
+    let packet = packets::ip(from, to, 1, &packets::udp(from, to, b"forged"), 1400).remove(0);
+    packets::send(&packets::raw_socket(outside, to)?, &packet, to)?;
+    wait_until("it is dropped", SETTLE, || {
+        ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
+        Ok(())
+    })?;
+    outside.run(&format!("ip route del {}", host(to.ip()))).map(drop)
+}
+
 fn forge_packets(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let Cluster { near, far, outside, nodes: [node, other], .. } = cluster;
     let (from, to) = (far.at(ipv6, 40_000), near.at(ipv6, 8085));
@@ -129,6 +145,7 @@ fn forge_packets(cluster: &Cluster, ipv6: bool) -> Result<()> {
     outside.run(&format!("ip route replace {} via {}", host(to.ip()), node.ip(ipv6)))?;
     let (socket, before) = (packets::raw_socket(outside, to)?, dropped(&cluster.mesh, "east-1")?);
     packets::send(&socket, &packet(from, to, b"forged"), to)?;
+    packets::send(&socket, &packet(cluster.client.at(ipv6, 40_000), to, b"forged"), to)?;
     [other, outside]
         .into_iter()
         .try_for_each(|source| packets::send(&socket, &tunnel(source), node.at(ipv6, 0)).map(drop))?;
