@@ -21,5 +21,5 @@ pub async fn cluster_options(
     let mut read = store.range(Range::key(key.clone())).await.context("read the cluster's options")?;
     let Some(kv) = read.kvs.pop() else { return Ok(own) };
     let kept: ClusterOptions = String::from_utf8_lossy(&kv.value).parse().with_context(|| format!("delete {key}"))?;
-    Ok(kept.with_encryption_of(&own))
+    Ok(kept.with_encryption_of(&own).with_exceptions_of(&own))
 }

@@ -38,12 +38,18 @@ impl Config {
     }
 }
 
+/// Whether this node's options ask to encrypt what the two nodes themselves send each other.
+pub(crate) fn expects_node_encryption(config: &Config, own: &Node, node: &Node) -> bool {
+    scope(own) == Some("nodes") && !config.options.node_encryption_opt_out_labels.matches(&node.labels)
+}
+
 // === impl Limits ===
 
 impl Limits {
     pub(crate) const CLEAR: Self = Self { sent: Protected::NOTHING, received: Protected::NOTHING };
     /// Those of a node without a row.
     pub(crate) const STRANGER: Self = Self { sent: Protected::PODS_AND_NODES, received: Protected::PODS_AND_NODES };
+    const ALL: Self = Self { sent: Protected::ALL, received: Protected::ALL };
 
     /// How far the administrator's options allow packets in the clear with a node. Nothing else does.
     fn allowed_by_options(config: &Config, node: &Node) -> Self {
@@ -96,7 +102,8 @@ impl Peer {
         let allowed = Limits::allowed_by_options(config, &node);
         let limits = match obstacle {
             None => Limits::encrypted(config, own, &node),
-            Some(Obstacle::DoesNotEncrypt) => allowed,
+            Some(Obstacle::DoesNotEncrypt) if config.lets_be_clear(&node.cluster) => allowed,
+            Some(_) if expects_node_encryption(config, own, &node) => Limits::ALL,
             Some(_) => Limits::STRANGER,
         };
         Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false, other_addresses: Vec::new() }
@@ -195,6 +202,9 @@ pub(crate) mod tests {
         for fault in [Obstacle::DuplicateKey, Obstacle::DamagedKey, Obstacle::UsesIpsec] {
             assert_eq!(limits(allow, "pods", node("east", 2, None), Some(fault)), (2, 2), "{fault:?}");
             assert_eq!(limits(allow, "pods", node("west", 2, None), Some(fault)), (2, 2), "{fault:?}");
+        }
+        for fault in [Obstacle::DamagedKey, Obstacle::DoesNotEncrypt] {
+            assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, None), Some(fault)), (3, 3), "{fault:?}");
         }
         assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, Some("nodes")), None), (3, 3));
         assert_eq!(limits("--encrypt-node", "nodes", node("east", 2, Some("pods")), None), (2, 2));

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
-use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
-use model::{NewDefault, Node, Source};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps, Protected};
+use model::{ClusterName, NewDefault, Node, Source};
 use netlink::Netlink;
 use statedb::Snapshot;
 use tables::{Alarm, NodeRow};
@@ -18,7 +18,7 @@ use crate::guard::{self, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
-use crate::peer::{self, Limits, Peer};
+use crate::peer::{self, Peer};
 use crate::removals::Removals;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
@@ -248,7 +248,7 @@ impl Reconciler {
         self.peers.iter().map(|peer| {
             let in_force = peer.addresses().next().and_then(|ip| guard::in_force(&self.rows.rows, false, ip));
             let state = match peer.obstacle {
-                Some(_) if peer.limits == Limits::CLEAR => "clear",
+                Some(_) if peer.is_clear() => "clear",
                 Some(_) => "blocked",
                 None if !peer.is_waiting && self.cannot_decrypt(peer) => "unreachable",
                 None if in_force == Some(peer.limits) => "encrypted",
@@ -290,6 +290,20 @@ impl Reconciler {
         Ok(status)
     }
 
+    /// An exception that was for a change would let the next node that loses its option be reached in the clear.
+    fn needless_exception(&self) -> Option<Alarm> {
+        let all_encrypt = |cluster: &&ClusterName| {
+            let mut states = self.states().filter(|(peer, _)| peer.node.cluster == **cluster).peekable();
+            states.peek().is_some() && states.all(|(_, state)| state == "encrypted")
+        };
+        let cluster = self.config.options.encryption_clear_clusters.iter().find(all_encrypt)?;
+        let text = format!(
+            "all nodes of {cluster} encrypt, so take it out of --encryption-clear-clusters; on a host that has joined, that may be in \
+             cluster.yaml"
+        );
+        Some(Alarm::notice("encryption/exception", text))
+    }
+
     /// What an operator should know. None of it is a reason to restart the agent.
     pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
         let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
@@ -302,7 +316,16 @@ impl Reconciler {
         let of_own_cluster = with("clear").filter(|peer| peer.node.cluster == self.own.cluster);
         let blocked: Vec<&Peer> = with("blocked").collect();
         let advice = blocked.first().and_then(|peer| peer.obstacle).map(Obstacle::advice).unwrap_or_default();
+        let without_nodes = with("encrypted").filter(|peer| {
+            peer.limits.sent < Protected::ALL && peer::expects_node_encryption(&self.config, &self.own, &peer.node)
+        });
         let mut notices = vec![
+            notice(
+                "clear-nodes",
+                without_nodes.collect(),
+                "what the nodes themselves send each other is NOT encrypted; turn --encrypt-node on there",
+            ),
+            self.needless_exception(),
             notice("clear", of_own_cluster.collect(), "packets are NOT encrypted; turn the same encryption on there"),
             notice("blocked", blocked, &format!("pods there are cut off; {advice}")),
         ];

@@ -16,11 +16,12 @@ const PROTOCOL: &str = "tunnel-protocol";
 const PORT: &str = "tunnel-port";
 
 /// Each with its default.
-const OF_ENCRYPTION: [(&str, &str); 8] = [
+const OF_ENCRYPTION: [(&str, &str); 9] = [
     (WIREGUARD, "false"),
     (IPSEC, "false"),
     ("encrypt-node", "false"),
     (CLEAR_PORTS, USUAL_CLEAR_PORTS),
+    ("node-encryption-mesh-ports", "12479"),
     ("enable-encryption-strict-mode-egress", "false"),
     ("enable-encryption-strict-mode-ingress", "false"),
     ("encryption-strict-egress-cidr", ""),
@@ -84,6 +85,16 @@ impl ClusterOptions {
                 self.0.remove(name);
                 self.0.extend(node.get(name).map(|value| (name, value.to_owned())));
             }
+        }
+        self
+    }
+
+    /// These options, with the exceptions that a node has now. Otherwise each new host would keep one alive that is being removed.
+    #[must_use]
+    pub fn with_exceptions_of(mut self, node: &Self) -> Self {
+        if node.encryption().is_some() && self.get(CLEAR_CLUSTERS).is_some() {
+            self.0.remove(CLEAR_CLUSTERS);
+            self.0.extend(node.get(CLEAR_CLUSTERS).map(|value| (CLEAR_CLUSTERS, value.to_owned())));
         }
         self
     }
@@ -242,6 +253,12 @@ mod tests {
         let (clear, encrypting) = (options("tunnel-port=1"), options("enable-wireguard=true"));
         assert_eq!(clear.clone().with_encryption_of(&encrypting), options("enable-wireguard=true tunnel-port=1"));
         assert_eq!(encrypting.clone().with_encryption_of(&clear), encrypting);
+    }
+
+    #[test]
+    fn an_exception_that_a_node_has_removed_is_not_passed_on() {
+        let kept = options("enable-wireguard=true encryption-clear-clusters=east");
+        assert_eq!(kept.with_exceptions_of(&ClusterOptions::wireguard()), ClusterOptions::wireguard());
     }
 
     proptest! {

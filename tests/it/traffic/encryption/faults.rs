@@ -42,9 +42,18 @@ pub(super) fn a_node_that_has_gone_stays_closed(cluster: &mut Cluster) -> Result
     let to = cluster.nodes[1].at(false, PORT);
     wait_until("a pod reaches the node", SETTLE, || cluster.client.connect(to)?.echo())?;
     cluster.mesh.agents.get_mut("east-2").context("an agent")?.kill()?;
-    cluster.mesh.stores["east"].etcdctl(&["del", "cilium/state/nodes/v1/east/east-2"])?;
+    let store = &cluster.mesh.stores["east"];
+    let record: Value =
+        serde_json::from_str(&store.etcdctl(&["get", "-w", "json", "cilium/state/nodes/v1/east/east-2"])?)?;
+    let lease = record["kvs"][0]["lease"].as_i64().context("the record has a lease")?;
+    store.etcdctl(&["lease", "revoke", &format!("{lease:x}")])?;
     wait_for_states(&cluster.mesh, &["east-1"], &[])?;
-    wait_until("it is closed", SETTLE, || cluster.client.is_dropped(to, Reason::Unencrypted))?;
+    wait_until("its address is one of the world", CONVERGE, || {
+        let known = cluster.causeway("bpf ipcache list")?;
+        ensure!(!known.contains(&to.ip().to_string()), "{known}");
+        Ok(())
+    })?;
+    cluster.client.is_dropped(to, Reason::Unencrypted)?;
     restart_with(&mut cluster.mesh, "east-1", &[])?;
     cluster.client.is_dropped(to, Reason::Unencrypted).context("after a restart")?;
     cluster.nodes[0].connect(to)?.echo().context("the host could not join again")
