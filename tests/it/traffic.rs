@@ -190,6 +190,7 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("gRPC", ingress::balancing::spreads_the_calls_of_one_grpc_connection)
         .step("configurations", ingress::configs::take_their_services_and_harm_no_other)
         .step("calls for authorisation", ingress::configs::ask_for_authorisation_as_their_client)
+        .step("calls by gRPC", ingress::configs::call_by_grpc_as_their_client)
         .step("limits", ingress::configs::of_a_namespace_are_limited)
         .step("the host's network", ingress::configs::on_the_hosts_network_warn_of_the_policy_that_they_pass)
         .step("keys for JWT", ingress::configs::wait_for_no_keys)

@@ -186,13 +186,15 @@ impl Translation<'_> {
                 ("validation_context_sds_secret_config", config) => (std::slice::from_mut(config), false),
                 _ => continue,
             };
+            let has_several = configs.len() > 1;
             for config in configs {
                 let name = config["name"].as_str().unwrap_or_default();
                 let found = match all.iter().any(|it| Kind::of(it) == Some(Kind::Secret) && it["name"] == name) {
                     true => Some(format!("{}/{name}", self.name).into()),
-                    false => xds::secret_of(name, &instance.config.name.namespace)
-                        .ok()
-                        .and_then(|name| self.tls_secret(&instance.config.name, &name, is_certificate)),
+                    false => xds::secret_of(name, &instance.config.name.namespace).ok().and_then(|name| {
+                        let found = self.tls_secret(&instance.config.name, &name, is_certificate);
+                        if found.is_none() && has_several { self.stand_in(&instance.config.name, &name) } else { found }
+                    }),
                 };
                 are_there &= found.is_some();
                 // The other chains of a listener must not wait for ever for a Secret that Envoy refuses.

@@ -48,7 +48,9 @@ pub(super) fn divert(message: &str, fields: &mut Fields) -> Option<String> {
             let service = fields.get_mut("grpc_service")?.as_object_mut()?;
             let target = service.get_mut("envoy_grpc")?.as_object_mut()?;
             let cluster = rename(target.get_mut("cluster_name")?)?;
-            target.entry("authority").or_insert(cluster.as_str().into());
+            // Envoy's default is the cluster's name, which the detour's listener takes only if it is a host name.
+            let host = cluster.replace(|letter: char| !letter.is_ascii_alphanumeric(), "-");
+            target.entry("authority").or_insert(host.into());
             set_headers(list(service, "initial_metadata"));
             Some(cluster)
         }

@@ -1,8 +1,11 @@
 //! Turns Secrets into what Envoy needs to end TLS and to begin it.
 
+use std::sync::LazyLock;
+
 use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
-use certificates::CertificateError;
+use certificates::authority::{Authority, CertifiedKey};
+use certificates::{CertificateError, Purpose};
 use model::{EnvoyConfigName, SecretName, TlsSecret};
 use serde_json::{Value, json};
 
@@ -11,6 +14,13 @@ use crate::bootstrap::from_agent;
 use crate::resource::{Kind, Resource, digest};
 
 const CA: &str = "ca.crt";
+
+/// No client trusts it, and none asks for its name.
+static STAND_IN: LazyLock<Option<CertifiedKey>> = LazyLock::new(|| {
+    const NAME: &str = "unusable-secret.invalid";
+    let (authority, _) = Authority::create(NAME).ok()?;
+    authority.issue(NAME, &[NAME.to_owned()], Purpose::Server).ok()
+});
 
 impl Translation<'_> {
     /// The socket of a chain that ends TLS. Clients need a certificate only if the rule names a key for their authority: many
@@ -52,6 +62,15 @@ impl Translation<'_> {
         let secret = self.settings.secret_copies.source_of(config, name);
         let tls = TlsSecret { secret, certificate: None, private_key: None, trusted_ca: None };
         Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
+    }
+
+    /// Takes the place of one of several certificates while it cannot be used, so that the others' connections go on.
+    pub(super) fn stand_in(&mut self, config: &EnvoyConfigName, name: &SecretName) -> Option<Value> {
+        let CertifiedKey { certificate, key } = STAND_IN.as_ref()?;
+        let secret = self.settings.secret_copies.source_of(config, name);
+        let fields =
+            json!({"certificate_chain": inline(certificate.as_bytes()), "private_key": inline(key.as_bytes())});
+        Some(self.secret(&secret, "tls.crt+tls.key", json!({"tls_certificate": fields}))?["name"].take())
     }
 
     /// The one value of a Secret.

@@ -2,7 +2,9 @@
 
 use anyhow::{Result, ensure};
 use serde_json::{Value, json};
+use testbed::demo::SETTLE;
 use testbed::http::PORT;
+use testbed::wait_until;
 
 use super::{Cluster, Objects, Policy, addresses, gets, object, service, spec};
 use crate::traffic::http::allow_at;
@@ -168,4 +170,26 @@ pub(crate) fn wait_for_no_keys(cluster: &Cluster) -> Result<()> {
     let _file = Objects::new(cluster, "waiting", &[service("waiting", &json!({"app": "far"})), of_keys, waiting])?;
     // A listener that waits for nothing when it is added holds up no start either.
     gets(&cluster.client, addresses(cluster, "demo/waiting", false, 1)?.cluster_ip, "GET /far", "far").map(drop)
+}
+
+/// Regression: without an `authority` no call arrived, so a rate limit let everything pass.
+pub(crate) fn call_by_grpc_as_their_client(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, near, .. } = cluster;
+    let server = near.enter(|| std::net::TcpListener::bind(near.at(false, 8097)))?;
+    server.set_nonblocking(true)?;
+    let mut asking = config("asking", Some("asking"), json!({"name": "demo/judge", "type": "EDS"}));
+    let judge = json!({"grpc_service": {"envoy_grpc": {"cluster_name": "demo/judge"}}, "failure_mode_allow": true});
+    let manager = &mut asking["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
+    manager["httpFilters"][0] =
+        json!({"name": "judge", "typed_config": typed("extensions.filters.http.ext_authz.v3.ExtAuthz", judge)});
+    let mut of_judge = service("judge", &json!({"app": "near"}));
+    of_judge["spec"]["ports"] = json!([{"port": 80, "targetPort": 8097}]);
+    let _file = Objects::new(cluster, "asking", &[service("asking", &json!({"app": "far"})), of_judge, asking])?;
+    let at = addresses(cluster, "demo/asking", false, 1)?.cluster_ip;
+    let (_, caller) = wait_until("a call arrives", SETTLE, || {
+        gets(client, at, "GET /far", "far")?;
+        Ok(server.accept()?)
+    })?;
+    ensure!(caller.ip() == client.ip(false), "it comes from {caller}");
+    Ok(())
 }

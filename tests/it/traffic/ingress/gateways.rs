@@ -145,7 +145,7 @@ pub(crate) fn listeners_for_tls_do_not_disturb_each_other(cluster: &Cluster) -> 
         201,
         json!([
             {"name": "plain", "port": 80, "protocol": "HTTP"},
-            https("wide", 443, "*.shop.example", &["a", "b"]), https("again", 8443, "*.shop.example", &["a"]),
+            https("wide", 443, "*.shop.example", &["a", "missing", "b"]), https("again", 8443, "*.shop.example", &["a"]),
             https("lacking", 443, "lacking.shop.example", &["missing"]), passed("passed", 443), passed("other", 8883),
         ]),
     );
