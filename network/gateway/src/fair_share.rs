@@ -8,7 +8,6 @@ pub(crate) const MAX_BYTES: usize = 1_300_000;
 /// What a route or an Ingress adds to the object.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Part<'a> {
-    /// The older, the lower.
     pub(crate) position: usize,
     pub(crate) namespace: &'a str,
     pub(crate) bytes: usize,
@@ -21,8 +20,8 @@ struct Share<'a> {
     parts: Vec<Part<'a>>,
 }
 
-/// The positions to leave out of an object of `total` bytes: the namespace that takes the most loses its youngest part, until the
-/// rest fits. The oldest part must come first.
+/// The positions to leave out of an object of `total` bytes: the namespace that takes the most loses its last part, until the
+/// rest fits.
 pub(crate) fn left_out<'a>(total: usize, parts: impl IntoIterator<Item = Part<'a>>) -> Vec<usize> {
     let mut excess = total.saturating_sub(MAX_BYTES);
     if excess == 0 {
@@ -37,10 +36,10 @@ pub(crate) fn left_out<'a>(total: usize, parts: impl IntoIterator<Item = Part<'a
     let mut shares: BinaryHeap<_> = shares.into_values().collect();
     let mut positions = Vec::new();
     while let Some(mut largest) = shares.pop().filter(|_| excess > 0) {
-        let Some(youngest) = largest.parts.pop() else { continue };
-        excess = excess.saturating_sub(youngest.bytes);
-        largest.bytes -= youngest.bytes;
-        positions.push(youngest.position);
+        let Some(last) = largest.parts.pop() else { continue };
+        excess = excess.saturating_sub(last.bytes);
+        largest.bytes -= last.bytes;
+        positions.push(last.position);
         shares.push(largest);
     }
     positions

@@ -47,10 +47,9 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
     let mut host_ports: BTreeMap<u16, String> =
         shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
-    let mut all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
+    let all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
     let left_out = room::left_out(&all_shared, &closed, options);
     let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
-    all_shared.retain(|ingress| has_room(ingress));
     let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
     let mut owners = Owners::new(&all_shared, plan.holders.as_ref());
     for ingress in ingresses {
@@ -62,11 +61,12 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
             message,
         };
         let service = if let Some(shared) = shared.as_mut().filter(|_| is_shared(ingress)) {
+            // Also without room, or filling the object would be a way to take a host.
+            let taken = owners.claim(ingress);
             if !has_room(ingress) {
                 plan.problems.push(problem(NO_ROOM.to_owned()));
                 continue;
             }
-            let taken = owners.claim(ingress);
             plan.problems.extend(taken.iter().map(|(host, owner)| problem(owners::problem(host, owner, is_enforced))));
             let rest =
                 (is_enforced && !taken.is_empty()).then(|| owners::without(ingress, |host| taken.contains_key(host)));
@@ -88,10 +88,10 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
         };
         plan.served.push(Served { namespace, name, service: service.filter(|_| !is_on_host) });
     }
-    plan.holders = plan.holders.take().map(|_| owners.holders());
+    plan.holders = plan.holders.take().map(|_| owners.holders(has_room));
     if let Some((mut shared, service)) = shared.zip(shared_service) {
         if is_enforced {
-            owners.keep_from_passthrough(&mut shared);
+            owners.keep_from_passthrough(&mut shared, has_room);
         }
         let mut object =
             config(&EnvoyConfigName { namespace: "".into(), name: NAME.into() }, &shared, &service, options);

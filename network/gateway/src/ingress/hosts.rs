@@ -108,16 +108,19 @@ impl Hosts {
         };
         let group =
             |host: &Option<String>, condition| routes(self.paths.get(host).map_or(&[], Vec::as_slice), condition);
-        let of_host = |host: &Option<String>| {
-            let domain = host.as_ref().and_then(|host| host.strip_prefix("*."));
-            let pattern = domain.map(|domain| format!("(?i)[^.]+[.]{}(:[0-9]+)?", domain.replace('.', "[.]")));
-            let Some(pattern) = pattern.and_then(|it| it.parse().ok()) else { return vec![group(host, None)] };
-            // For Envoy the star is any number of labels. Hosts with more than one get the routes of all others.
-            let one =
-                Condition { name: ":authority".into(), value: Comparison::Expression(pattern), is_inverted: false };
-            vec![group(host, Some(one.clone())), group(&None, Some(Condition { is_inverted: true, ..one }))]
-        };
-        let hosts = self.paths.keys().map(|host| (host.clone(), of_host(host))).collect();
+        let mut hosts: BTreeMap<Option<String>, Vec<Group>> = BTreeMap::new();
+        for host in self.paths.keys().filter(|host| host.is_some()) {
+            let Some(condition) = host.as_deref().and_then(with_one_label) else {
+                hosts.insert(host.clone(), vec![group(host, None)]);
+                continue;
+            };
+            // Names with more labels need the rules without a host, of which each wildcard must not get a copy.
+            let place = if self.paths.contains_key(&None) { None } else { host.clone() };
+            hosts.entry(place).or_default().extend([group(host, Some(condition.clone())), not_found(condition)]);
+        }
+        if self.paths.contains_key(&None) {
+            hosts.entry(None).or_default().push(group(&None, None));
+        }
         let mut table = RouteTable { name: name.to_owned(), hosts, ..RouteTable::default() };
         let mut seen = BTreeSet::new();
         for hosts in &self.default_hosts {
@@ -137,6 +140,18 @@ impl Hosts {
         let is_own = |path: &Path| path.backend.service.namespace() == namespace;
         self.paths.contains_key(&Some(host.to_owned())) || of_wildcard.is_some_and(|paths| paths.iter().any(is_own))
     }
+}
+
+/// For a wildcard. To Envoy the star is any number of labels.
+fn with_one_label(host: &str) -> Option<Condition> {
+    let domain = host.strip_prefix("*.")?.replace('.', "[.]");
+    let pattern = format!("(?i)[^.]+[.]{domain}(:[0-9]+)?").parse().ok()?;
+    Some(Condition { name: ":authority".into(), value: Comparison::Expression(pattern), is_inverted: false })
+}
+
+fn not_found(host: Condition) -> Group {
+    let matches = Match { headers: vec![host], ..Match::all() };
+    [Rc::new(Route { matches, action: Action::Respond(404), handling: Arc::default(), owner: 0 })].into()
 }
 
 pub(super) fn wildcard_of(host: &str) -> Option<String> {

@@ -13,6 +13,9 @@ const SHARE: &str = "causeway/share-hosts-with";
 /// Of the shared object. The age of an Ingress does not tell when it got a rule.
 const HOLDERS: &str = "causeway/host-owners";
 
+/// How many hosts without room that annotation has. All annotations of an object may have 256 KiB.
+const MAX_WAITING: usize = 200;
+
 /// The namespaces that have served the hosts until now.
 #[derive(Debug, Clone, Default)]
 pub struct Holders(BTreeMap<String, String>);
@@ -62,13 +65,15 @@ impl<'a> Owners<'a> {
         taken
     }
 
-    pub(super) fn holders(&self) -> Holders {
-        Holders(self.0.iter().map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect())
+    pub(super) fn holders(&self, has_room: impl Fn(&Ingress) -> bool) -> Holders {
+        let (served, waiting): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, owner)| has_room(owner));
+        let noted = served.into_iter().chain(waiting.into_iter().take(MAX_WAITING));
+        Holders(noted.map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect())
     }
 
     /// Closes TLS for the hosts whose connections another namespace would get by a wider name.
-    pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts) {
-        for (host, owner) in &self.0 {
+    pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
+        for (host, owner) in self.0.iter().filter(|(_, owner)| has_room(owner)) {
             if let Some(Tls::Passed(Some(backend))) = listener.tls_for(host)
                 && !admits(owner, backend.service.namespace())
             {

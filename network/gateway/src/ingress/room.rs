@@ -36,6 +36,8 @@ pub(super) fn left_out<'a>(
         for part in &mut parts {
             part.bytes += OWNER_BYTES * ingresses[part.position].paths.len();
         }
+        // A closed Ingress goes last, because a wider rule of its namespace would serve its paths.
+        parts.sort_by_key(|part| !ingresses[part.position].settings.is_closed);
         fair_share::left_out(parts.iter().map(|part| part.bytes).sum(), parts)
     } else {
         the_youngest(parts)

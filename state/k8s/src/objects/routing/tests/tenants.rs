@@ -31,11 +31,14 @@ fn answer(config: &Value, host: &str, path: &str) -> String {
     let routes = [host, &wildcard, "*"].into_iter().find_map(named).unwrap()["routes"].as_array().unwrap();
     let matches = |route: &&Value| {
         let text = |pointer| route["match"].pointer(pointer).and_then(Value::as_str);
-        let is_whole = |pattern| regex::Regex::new(&format!("^(?:{pattern})$")).unwrap().is_match(path);
+        let fits = |pattern, text| regex::Regex::new(&format!("^(?:{pattern})$")).unwrap().is_match(text);
+        if text("/headers/0/string_match/safe_regex/regex").is_some_and(|pattern| !fits(pattern, host)) {
+            return false;
+        }
         text("/prefix").is_some()
             || text("/path_separated_prefix")
                 .is_some_and(|prefix| format!("{path}/").starts_with(&format!("{prefix}/")))
-            || text("/safe_regex/regex").is_some_and(is_whole)
+            || text("/safe_regex/regex").is_some_and(|pattern| fits(pattern, path))
     };
     let Some(route) = routes.iter().find(matches) else { return "404".to_owned() };
     route["route"]["cluster"].as_str().map_or_else(|| route["direct_response"]["status"].to_string(), str::to_owned)
@@ -184,4 +187,34 @@ fn only_a_path_within_a_guarded_one_opens_it_at_any_address() {
 fn a_refused_ingress_says_that_its_guard_is_missing() {
     let found = verdict(&guarded(at(of("a", "a.test", None), "ImplementationSpecific", "/(")), &shared());
     assert!(format!("{found:?}").contains("auth-url guards NOTHING"), "{found:?}");
+}
+
+#[test]
+fn a_hosts_filter_chain_is_the_same_beside_another_namespaces_wildcard() {
+    let own = of("b", "b.apps.test", Some("*.apps.test"));
+    let beside = chain(&plan(&[of("a", "a.apps.test", Some("*.apps.test")), own.clone()], &shared()), "b.apps.test");
+    assert!(beside.is_some() && beside == chain(&plan(&[own], &shared()), "b.apps.test"));
+}
+
+#[test]
+fn an_ingress_that_loses_its_room_opens_no_path_and_gives_no_host_away() {
+    let mut all = vec![at(of("a", "0.test", None), "Prefix", "/")];
+    all[0]["metadata"]["name"] = "0".into();
+    all.extend((1..1500).map(|number| format!("{number}.test")).map(|host| of("a", &host, Some(&host))));
+    all.extend([guarded(at(of("a", "0.test", None), "Prefix", "/admin")), of("b", "999.test", None)]);
+    let made = plan(&all, &shared());
+    assert_eq!(answer(&made.objects[0], "0.test", "/admin"), "403");
+    assert!(!made.objects[0].to_string().contains("999.test"), "it has room, or goes to the other namespace");
+}
+
+#[test]
+fn rules_without_a_host_are_not_copied_for_each_wildcard() {
+    let mut for_all = at(of("a", "all", None), "Prefix", "/everywhere");
+    for_all["spec"]["rules"][0]["host"].take();
+    let all = [for_all, of("b", "*.one.test", None), of("b", "*.two.test", None)];
+    let made = &plan(&all, &shared()).objects[0];
+    assert_eq!(made.to_string().matches("/everywhere").count(), 1);
+    assert_eq!(answer(made, "x.one.test", "/everywhere"), "404");
+    assert!(answer(made, "x.two.test", "/a").starts_with("b:"));
+    assert!(answer(made, "x.y.one.test", "/everywhere").starts_with("a:"));
 }
