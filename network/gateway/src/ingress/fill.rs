@@ -101,9 +101,8 @@ impl Filling<'_> {
                 continue;
             };
             if let Some(present @ Tls::Terminated(secret)) = self.listener.tls_for(name)
-                && let is_foreign = secret.namespace != *namespace && present != own
                 // With a filter chain of its own, no other namespace's change ends its connections.
-                && (is_foreign || self.keeps_hosts_apart())
+                && (self.keeps_hosts_apart() || (secret.namespace != *namespace && present != own))
             {
                 if present != own && self.listener.has_host_that_needs(name) {
                     self.problems.push(format!("{name} has the certificate {secret}, which older hosts within it use"));

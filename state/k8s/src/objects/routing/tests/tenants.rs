@@ -132,8 +132,13 @@ fn a_guarded_path_is_closed_in_every_spelling() {
 
 #[test]
 fn a_younger_wildcard_leaves_an_older_host_its_certificate() {
-    let made =
-        plan(&[of("a", "a.apps.test", Some("*.apps.test")), of("b", "*.apps.test", Some("*.apps.test"))], &shared());
+    let wide = of("b", "*.apps.test", Some("*.apps.test"));
+    let made = plan(&[of("a", "a.apps.test", Some("*.apps.test")), wide.clone()], &shared());
+    assert!(chain(&made, "a.apps.test").is_some_and(|chain| chain.contains("a/cert")), "{}", made.objects[0]);
+    assert!(chain(&made, "*.apps.test").is_some_and(|chain| chain.contains("b/cert")), "{}", made.objects[0]);
+
+    let without_own = [of("a", "other.test", Some("*.apps.test")), of("a", "a.apps.test", None), wide];
+    let made = plan(&without_own, &shared());
     assert!(chain(&made, "*.apps.test").is_some_and(|chain| chain.contains("a/cert")), "{}", made.objects[0]);
     assert_eq!(losers(&made), ["b"]);
 }
