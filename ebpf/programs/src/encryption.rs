@@ -21,8 +21,8 @@ use crate::{
 };
 use aya_ebpf::bindings::__sk_buff;
 use ebpf_abi::{
-    Addr6, ConfigCell, CtScope, EncryptedList, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile, WIREGUARD_PORTS,
-    is_numbered_tunnel, is_remote_node, is_world, reserved,
+    Addr6, ConfigCell, CtScope, EncryptedList, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile,
+    WIREGUARD_PORTS, is_numbered_tunnel, is_remote_node, is_world, reserved,
 };
 
 const FILE: SourceFile = SourceFile::Encryption;
@@ -194,7 +194,11 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
         return DONE;
     }
     let is_in = |list: EncryptedList| ranges::contain::<F>(&ENCRYPTED_RANGES, list as u16, headers.destination);
-    let is_closed = if is_in(EncryptedList::Pods) { is_held_to_ranges(headers) } else { is_in(EncryptedList::Nodes) && is_own_pod::<F>(&headers.source) };
+    let is_closed = if is_in(EncryptedList::Pods) {
+        is_held_to_ranges(headers)
+    } else {
+        is_in(EncryptedList::Nodes) && is_own_pod::<F>(&headers.source)
+    };
     if !is_closed {
         return CONTINUE;
     }
