@@ -148,7 +148,8 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
             "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
         }
         NewDefault::HostOwners => {
-            "A host name of the shared Ingresses belongs to the namespace of the oldest. Alarms name the Ingresses that would lose rules"
+            "A host name of the shared Ingresses belongs to the namespace of the oldest. Alarms name the Ingresses that would lose \
+             rules. Hosts with a wildcard certificate take as much room as others, and their open connections end once"
         }
         NewDefault::HostKeepsToPodRanges => {
             "A node's own processes no longer reach hosts within the cluster's pool that are no pods. If the pool overlaps your network, \
