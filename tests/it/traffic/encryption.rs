@@ -69,7 +69,6 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
-        .step("forged for a load balancer", ways::a_pods_address_is_forged_for_no_destination)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
         .step("priority", the_program_goes_before_other_work)
@@ -120,6 +119,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .in_both_families("fragments", ways::encrypted_fragments_pass)
         .step("an external address", ways::an_external_address_is_covered)
+        .step("forged for a load balancer", ways::a_load_balancer_takes_no_forged_packet)
         .step("a floating address", ways::a_floating_address_answers)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();

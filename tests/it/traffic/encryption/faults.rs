@@ -53,9 +53,13 @@ pub(super) fn a_node_that_has_gone_stays_closed(cluster: &mut Cluster) -> Result
         ensure!(!known.contains(&to.ip().to_string()), "{known}");
         Ok(())
     })?;
+    // The other node would drop a clear packet too, so only the wire tells.
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
     cluster.client.is_dropped(to, Reason::Unencrypted)?;
     restart_with(&mut cluster.mesh, "east-1", &[])?;
     cluster.client.is_dropped(to, Reason::Unencrypted).context("after a restart")?;
+    let heard = wiretap.stop()?;
+    ensure!(heard.clear.is_empty(), "in the clear: {}", heard.clear.join("; "));
     cluster.nodes[0].connect(to)?.echo().context("the host could not join again")
 }
 

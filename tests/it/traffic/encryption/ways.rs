@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde_json::json;
+use socket2::{Domain, Protocol, Socket, Type};
 use testbed::demo::SETTLE;
 use testbed::{Heard, Wiretap, wait_until};
 
@@ -119,18 +120,24 @@ pub(super) fn forged_packets_are_dropped(cluster: &Cluster, ipv6: bool) -> Resul
 }
 
 /// Regression: a load balancer took it on to a pod, with the identity of its source.
-pub(super) fn a_pods_address_is_forged_for_no_destination(cluster: &Cluster) -> Result<()> {
-    let Cluster { far, outside, nodes: [node, _], .. } = cluster;
-    let from = far.at(false, 40_000);
-    let to = SocketAddr::from(([198, 51, 100, 9], PORT));
+pub(super) fn a_load_balancer_takes_no_forged_packet(cluster: &Cluster) -> Result<()> {
+    let Cluster { near, far, outside, nodes: [node, _], .. } = cluster;
+    let to = SocketAddr::from(([198, 51, 100, 9], 80));
+    cluster.service(false, "app=near", &json!({"externalIPs": [to.ip()]}))?;
     outside.run(&format!("ip route replace {} via {}", host(to.ip()), node.ip(false)))?;
-    let before = dropped(&cluster.mesh, "east-1")?;
-    let packet = packets::ip(from, to, 1, &packets::udp(from, to, b"forged"), 1400).remove(0);
-    packets::send(&packets::raw_socket(outside, to)?, &packet, to)?;
-    wait_until("it is dropped", SETTLE, || {
-        ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
-        Ok(())
-    })?;
+    // It gets a copy of what the pod's server gets.
+    let receiver = UdpSocket::from(near.enter(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::UDP)))?);
+    receiver.set_read_timeout(Some(Duration::from_millis(500)))?;
+    let socket = packets::raw_socket(outside, to)?;
+    for (sender, payload) in [(far, b"forged"), (outside, b"honest")] {
+        let from = sender.at(false, 40_001);
+        packets::send(&socket, &packets::ip(from, to, 1, &packets::udp(from, to, payload), 1400).remove(0), to)?;
+    }
+    let mut buffer = [0; 100];
+    let payload =
+        || receiver.recv(&mut buffer).ok().map(|length| String::from_utf8_lossy(&buffer[28..length]).into_owned());
+    let got: Vec<String> = std::iter::from_fn(payload).collect();
+    ensure!(got == ["honest"], "the backend gets {got:?}");
     outside.run(&format!("ip route del {}", host(to.ip()))).map(drop)
 }
 
