@@ -105,7 +105,7 @@ fn ranked(kind: &str, given: &spec::Match) -> Result<(Rank, Match), String> {
     let mut headers = conditions(&given.headers, true).map_err(|why| format!("headers{why}"))?;
     let query = conditions(&given.query_params, false).map_err(|why| format!("queryParams{why}"))?;
     let (count, mut has_method) = (headers.len(), false);
-    let mut require = |name: &str, value| headers.push(Condition { name: name.to_owned(), value, is_inverted: false });
+    let mut require = |name: &str, value| headers.push(Condition { name: name.to_owned(), value });
     let (class, length, path) = match (kind == kind::GRPC, &given.method) {
         (true, _) if given.path.is_some() => return Err("path: a GRPCRoute has method.service in its place".to_owned()),
         (true, Some(Method::Grpc { r#type, service, method })) if service.is_some() || method.is_some() => {
@@ -199,7 +199,7 @@ fn conditions(given: &[ValueMatch], are_headers: bool) -> Result<Vec<Condition>,
             "RegularExpression" => Comparison::Expression(expression(value).map_err(at)?),
             other => return Err(at(format!("{other:?} is neither Exact nor RegularExpression"))),
         };
-        all.extend(seen.insert(name.clone()).then_some(Condition { name, value, is_inverted: false }));
+        all.extend(seen.insert(name.clone()).then_some(Condition { name, value }));
     }
     Ok(all)
 }

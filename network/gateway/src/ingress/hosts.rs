@@ -146,7 +146,7 @@ impl Hosts {
 fn with_one_label(host: &str) -> Option<Condition> {
     let domain = host.strip_prefix("*.")?.replace('.', "[.]");
     let pattern = format!("(?i)[^.]+[.]{domain}(:[0-9]+)?").parse().ok()?;
-    Some(Condition { name: ":authority".into(), value: Comparison::Expression(pattern), is_inverted: false })
+    Some(Condition { name: ":authority".into(), value: Comparison::Expression(pattern) })
 }
 
 fn not_found(host: Condition) -> Group {

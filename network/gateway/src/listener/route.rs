@@ -29,7 +29,6 @@ pub(crate) struct Match {
 pub(crate) struct Condition {
     pub(crate) name: String,
     pub(crate) value: Comparison,
-    pub(crate) is_inverted: bool,
 }
 
 #[derive(Debug, Clone, PartialEq, Hash)]

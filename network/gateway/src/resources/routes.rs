@@ -92,15 +92,13 @@ fn condition(matches: &Match) -> Value {
         PathMatch::Prefix(path) if path.is_empty() => json!({"prefix": "/"}),
         PathMatch::Prefix(path) => json!({"path_separated_prefix": path}),
     };
-    let one = |Condition { name, value, is_inverted }: &Condition| {
+    let one = |Condition { name, value }: &Condition| {
         let value = match value {
             Comparison::Exact(text) => json!({"exact": text}),
             Comparison::Prefix(text) => json!({"prefix": text}),
             Comparison::Expression(pattern) => json!({"safe_regex": {"regex": pattern.as_str()}}),
         };
-        let mut made = json!({"name": name, "string_match": value});
-        is_inverted.then(|| made["invert_match"] = true.into());
-        made
+        json!({"name": name, "string_match": value})
     };
     for (field, all) in [("headers", &matches.headers), ("query_parameters", &matches.query)] {
         (!all.is_empty()).then(|| made[field] = all.iter().map(one).collect());
