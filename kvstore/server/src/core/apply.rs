@@ -31,6 +31,7 @@ impl Core {
                 self.reads.confirm(id, index);
             }
         }
+        self.answer_spread_changes(now);
         self.send_raft_messages();
         self.trim_log(now);
         let header = self.header();
@@ -109,6 +110,11 @@ impl Core {
                 let (who, revision) = (principal.name().to_owned(), self.state.auth.revision());
                 self.audits.push(Audit::Changed { who, what: change.kind(), target: change.target(), revision });
                 self.follow_permissions(now);
+            }
+            (Write::Member(change), Ok(answer), Some(call)) if change.changes_quorum() => {
+                self.follow_change(now, change, is_ours);
+                self.answer_once_spread(now, call, answer.clone());
+                return Ok(());
             }
             (Write::Member(change), Ok(_), _) => self.follow_change(now, change, is_ours),
             (Write::LeaseNotes { .. }, ..) => id.into_iter().for_each(|id| self.finish_renewal(now, id)),

@@ -2,6 +2,7 @@
 
 use std::time::Instant;
 
+use bytes::Bytes;
 use prost::Message;
 use raft::ProgressState;
 
@@ -33,6 +34,8 @@ const REFUSALS: [Failure; 8] = [
 pub(super) struct MemberCalls {
     /// Clients that wait for a member to lead, and their deadlines.
     moves: Vec<(CallId, u64, Instant)>,
+    /// Changes that are applied here, and not answered yet.
+    spreading: Vec<Spreading>,
     /// The request ID of this member's description, and whether that was applied since the start.
     publishing: Option<u64>,
     is_published: bool,
@@ -40,6 +43,14 @@ pub(super) struct MemberCalls {
     stops_at: Option<Instant>,
     /// When the leader or the term last changed.
     pub(super) led_since: Option<Instant>,
+}
+
+/// A change of the voters that others may not have heard of.
+struct Spreading {
+    call: CallId,
+    answer: Bytes,
+    index: u64,
+    deadline: Instant,
 }
 
 // === impl Core ===
@@ -127,6 +138,26 @@ impl Core {
             self.peers.forget(change.member.id);
             if change.member.id == own {
                 self.handle_removal(now);
+            }
+        }
+    }
+
+    /// Holds the answer to a change back until the running voters know that it is committed. Before that they count the old
+    /// voters: if the client then took the leader away, two of three could not elect another.
+    pub(super) fn answer_once_spread(&mut self, now: Instant, call: CallId, answer: Bytes) {
+        let deadline = now + self.options.election();
+        self.member_calls.spreading.push(Spreading { call, answer, index: self.state.applied, deadline });
+    }
+
+    pub(super) fn answer_spread_changes(&mut self, now: Instant) {
+        for change in std::mem::take(&mut self.member_calls.spreading) {
+            let is_behind = |id: u64| self.is_active(now, id) && self.known_progress(id).index < change.index;
+            // Nobody talks to a removed member.
+            let is_removed = self.has_removed(self.state.member);
+            if !is_removed && now < change.deadline && self.state.members.voters().any(is_behind) {
+                self.member_calls.spreading.push(change);
+            } else {
+                self.answer(change.call, Ok(change.answer));
             }
         }
     }

@@ -177,7 +177,7 @@ impl Core {
         self.state.members.rows.iter().map(|member| member.id).filter(|id| *id != self.state.member)
     }
 
-    fn known_progress(&self, id: u64) -> Progress {
+    pub(super) fn known_progress(&self, id: u64) -> Progress {
         let published = self.state.members.get(id).and_then(|member| member.started_with).unwrap_or_default();
         self.peers.rows.get(&id).map_or(published, |peer| peer.progress.max(published))
     }

@@ -2,6 +2,7 @@
 
 mod durability;
 mod expiry;
+mod members;
 mod memory;
 mod permissions;
 mod watching;
@@ -45,7 +46,12 @@ impl Machine {
     }
 
     fn with(state: State, hard_state: HardState, entries: Vec<raft::eraftpb::Entry>) -> Self {
-        let log = RaftLog::new(state.members.conf_state(1), hard_state, (state.applied, state.applied_term), entries);
+        let log = RaftLog::new(
+            state.members.conf_state(state.member),
+            hard_state,
+            (state.applied, state.applied_term),
+            entries,
+        );
         let core = Core::new(state, log, LIMITS, Options::default(), rand::random()).unwrap();
         let mut machine = Self {
             core,
