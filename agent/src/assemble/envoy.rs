@@ -1,5 +1,6 @@
 //! Connects the node's Envoy to policy, to CiliumEnvoyConfigs, to Secrets and to Hubble.
 
+use std::collections::BTreeSet;
 use std::net::{Ipv4Addr, Ipv6Addr, TcpListener};
 use std::sync::Arc;
 
@@ -49,16 +50,18 @@ pub(super) fn prepare(
         audit: args.policy_audit_mode,
         logs: args.hubble.enable_hubble,
         metrics_port: args.envoy.proxy_prometheus_port,
+        namespace_limit: args.envoy.namespace_limit(args.defaults()),
     };
     let (listeners, alarms, (answered, heard)) = (&tables.policy_listeners, &tables.alarms.write, watch::channel(0));
     let restored = datapath::proxy::listener_ports(&args.bpf_root).context("read the ports of Envoy's listeners")?;
     let proxy = policy::Proxy {
-        ports: policy::Listeners::new(datapath::proxy::LISTENER_PORTS, restored),
+        ports: policy::Listeners::new(datapath::proxy::LISTENER_PORTS, restored, settings.namespace_limit),
         is_free,
         announced: Some(listeners.write.announce("policy")),
         listeners: listeners.write.clone(),
         answered: heard,
         alarms: alarms.clone(),
+        raised: BTreeSet::new(),
     };
     let configs = args.gateway.uses_configs().then(|| envoy::ConfigInputs {
         objects: tables.routing_objects.read.clone(),
@@ -70,7 +73,6 @@ pub(super) fn prepare(
         policy: tables.policy_map.read.clone(),
         aggregates: controllers::policy_options(args).aggregates,
         ports: envoy::Ports::open(datapath::proxy::CONFIG_PORTS, is_free, args.state_dir.join("envoy-ports.snap")),
-        namespace_limit: args.envoy.namespace_limit(args.defaults()),
         redirects: tables.service_listeners.write.clone(),
     });
     let (is_needed, need) = watch::channel(false);

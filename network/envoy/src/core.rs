@@ -6,11 +6,12 @@ use std::time::{Duration, Instant};
 
 use model::{EnvoyConfigName, SecretName, ServiceName};
 use statedb::{Change, RowRef, Snapshot};
-use tables::{Alarm, EnvoyBackends, PolicyListener, Secret};
+use tables::{Alarm, EnvoyBackends, NamespaceLimit, PolicyListener, Secret};
 
 use crate::assignment::Assignment;
 use crate::configs::{Configs, Ports};
 use crate::delta::Delta;
+use crate::namespace_limit;
 use crate::pb::DeltaResponse;
 use crate::resource::{Key, Kind};
 use crate::translate::{Settings, Translation, named_listener};
@@ -33,6 +34,8 @@ pub(crate) struct Core {
     /// Ports without a row, and when their resources go.
     lingering: BTreeMap<u16, Instant>,
     unusable: Unusable,
+    /// Ports whose rules name a listener for whose copy its namespace has no room.
+    without_copy: BTreeSet<u16>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -51,8 +54,12 @@ struct Served {
 
 impl Core {
     pub(crate) fn new(settings: Settings) -> Self {
-        let (delta, rows, served, stale, unassigned, lingering, unusable) = Default::default();
-        Self { delta, settings, rows, configs: None, served, stale, unassigned, lingering, unusable }
+        let (delta, rows, served, stale, unassigned, lingering, unusable, without_copy) = Default::default();
+        Self { delta, settings, rows, configs: None, served, stale, unassigned, lingering, unusable, without_copy }
+    }
+
+    pub(crate) fn namespace_limit(&self) -> NamespaceLimit {
+        self.settings.namespace_limit
     }
 
     pub(crate) fn configs(&self) -> Option<&Configs> {
@@ -115,6 +122,9 @@ impl Core {
             let users = self.served.iter().filter(|(_, served)| served.keys.contains(&key));
             self.stale.extend(users.map(|(owner, _)| owner.clone()));
         }
+        if !self.stale.is_empty() {
+            self.limit_copies();
+        }
         let none = Configs::default();
         for owner in std::mem::take(&mut self.stale) {
             let row = if let Owner::Policy(port) = &owner { self.rows.get(port) } else { None };
@@ -126,7 +136,10 @@ impl Core {
             }
             let (mut made, configs) =
                 (Translation::new(secrets, &self.settings, &self.unusable), self.configs.as_ref().unwrap_or(&none));
-            row.into_iter().for_each(|row| made.add_listener(row, configs));
+            let has_room = |row: &&RowRef<PolicyListener>| {
+                !self.namespace_limit().is_enforced || !self.without_copy.contains(&row.port)
+            };
+            row.into_iter().filter(has_room).for_each(|row| made.add_listener(row, configs));
             if let Owner::Config(name) = &owner
                 && let Some(config) = configs.by_name.get(name)
             {
@@ -151,6 +164,20 @@ impl Core {
             }
         }
         self.unusable.retain(|key| self.served.values().any(|served| served.refused.contains(key)));
+    }
+
+    /// Each set of rules that names a listener gets a copy of its object. Those that have theirs go first.
+    fn limit_copies(&mut self) {
+        let Some(configs) = &self.configs else { return };
+        let copies = self
+            .rows
+            .values()
+            .filter_map(|row| Some((row.port, &**configs.by_name.get(&named_listener(row)?.config)?)));
+        let mut in_order: Vec<_> = copies.collect();
+        in_order.sort_by_key(|(port, _)| !self.served.contains_key(&Owner::Policy(*port)));
+        let beyond = BTreeSet::from_iter(namespace_limit::beyond(self.namespace_limit(), in_order));
+        self.stale.extend(beyond.symmetric_difference(&self.without_copy).copied().map(Owner::Policy));
+        self.without_copy = beyond;
     }
 
     /// Gives clusters their backends. `is_usable` gets whether the cluster keeps its clients' addresses.
@@ -201,6 +228,15 @@ impl Core {
         };
         let (mut alarms, mut by_config) = (Vec::new(), BTreeMap::<&EnvoyConfigName, Vec<String>>::new());
         others.iter().for_each(|(name, problem)| by_config.entry(name).or_default().push(problem.clone()));
+        let NamespaceLimit { mebibytes, is_enforced } = self.namespace_limit();
+        let without_copy = self.without_copy.iter().filter_map(|port| named_listener(self.rows.get(port)?));
+        for name in without_copy.map(|named| &named.config).collect::<BTreeSet<_>>() {
+            let result = if is_enforced { "allow nothing" } else { "will allow nothing with newer defaults" };
+            by_config.entry(name).or_default().push(format!(
+                "some rules that name its listener {result}, because their copies of it would take more than {mebibytes} MiB of \
+                 Envoy: name it in fewer rules, or raise --envoy-namespace-limit"
+            ));
+        }
         for (owner, Served { problems, .. }) in self.served.iter().filter(|(_, served)| !served.problems.is_empty()) {
             match owner {
                 Owner::Config(name) => by_config.entry(name).or_default().extend(problems.iter().cloned()),

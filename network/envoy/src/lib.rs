@@ -31,7 +31,6 @@ pub use self::core::alarm_of;
 pub use bootstrap::bootstrap;
 pub use configs::Ports;
 pub use driver::{ConfigInputs, Inputs, run};
-pub use namespace_limit::NamespaceLimit;
 pub use options::{Folder, Options, Provider};
 pub use process::supervise;
 pub use server::{Streams, serve};

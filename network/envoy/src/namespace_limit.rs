@@ -1,49 +1,43 @@
-//! What the objects of one namespace may take of the node's Envoy, which serves all namespaces.
+//! Finds the EnvoyConfigs, and the copies of their listeners, that a namespace has no room for.
 
 use std::collections::BTreeMap;
 
 use model::{EnvoyConfig, EnvoyConfigName};
+use tables::NamespaceLimit;
 
 use crate::configs::Configs;
 
-#[derive(Debug, Clone, Copy)]
-pub struct NamespaceLimit {
-    /// 0 for none.
-    pub mebibytes: usize,
-    /// Otherwise it is only reported.
-    pub is_enforced: bool,
+/// Closes the objects beyond the limit, and returns why. Those that are served go first, so a new one takes nothing from them.
+pub(crate) fn apply(
+    limit: NamespaceLimit,
+    configs: &mut Configs,
+    is_served: impl Fn(&EnvoyConfig) -> bool,
+) -> Vec<(EnvoyConfigName, String)> {
+    let mut in_order: Vec<_> = configs.by_name.values().map(|config| (config.name.clone(), &**config)).collect();
+    in_order.sort_by_key(|(_, config)| !is_served(config));
+    let beyond = beyond(limit, in_order);
+    if limit.is_enforced {
+        configs.closed = beyond.iter().filter_map(|name| configs.by_name.remove(name)).collect();
+    }
+    let result = if limit.is_enforced { "it is not served" } else { "newer defaults will not serve it" };
+    let why = format!(
+        "{result}, because its namespace would take more than {} MiB of Envoy: use fewer listeners and clusters, or raise \
+         --envoy-namespace-limit",
+        limit.mebibytes
+    );
+    beyond.into_iter().map(|name| (name, why.clone())).collect()
 }
 
-impl NamespaceLimit {
-    pub const DEFAULT_MEBIBYTES: usize = 128;
-
-    /// Closes the objects beyond the limit, and returns why. Those that are served go first, so a new one takes nothing from them.
-    pub(crate) fn apply(
-        self,
-        configs: &mut Configs,
-        is_served: impl Fn(&EnvoyConfig) -> bool,
-    ) -> Vec<(EnvoyConfigName, String)> {
-        let Self { mebibytes, is_enforced } = self;
-        let mut in_order: Vec<_> =
-            configs.by_name.values().filter(|config| mebibytes > 0 && !config.tenant.is_empty()).collect();
-        in_order.sort_by_key(|config| !is_served(config));
-        let mut room: BTreeMap<&str, usize> = BTreeMap::new();
-        let mut beyond = Vec::new();
-        for config in in_order {
-            let left = room.entry(&config.tenant).or_insert(mebibytes.saturating_mul(1 << 20));
-            match left.checked_sub(config.memory) {
-                Some(rest) => *left = rest,
-                None => beyond.push(config.name.clone()),
-            }
+/// Gives each user of an object room for it, and returns those that get none.
+pub(crate) fn beyond<User>(limit: NamespaceLimit, in_order: Vec<(User, &EnvoyConfig)>) -> Vec<User> {
+    let mut room: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut beyond = Vec::new();
+    for (user, config) in in_order.into_iter().filter(|(_, config)| !config.tenant.is_empty()) {
+        let left = room.entry(&config.tenant).or_insert(limit.bytes());
+        match left.checked_sub(config.memory) {
+            Some(rest) => *left = rest,
+            None => beyond.push(user),
         }
-        if is_enforced {
-            configs.closed = beyond.iter().filter_map(|name| configs.by_name.remove(name)).collect();
-        }
-        let result = if is_enforced { "it is not served" } else { "newer defaults will not serve it" };
-        let why = format!(
-            "{result}, because its namespace would take more than {mebibytes} MiB of Envoy: use fewer listeners and clusters, or \
-             raise --envoy-namespace-limit"
-        );
-        beyond.into_iter().map(|name| (name, why.clone())).collect()
     }
+    beyond
 }

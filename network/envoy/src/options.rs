@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 
 use model::{Defaults, NewDefault};
 
-use crate::NamespaceLimit;
+use tables::NamespaceLimit;
 
 /// Envoy.
 #[derive(Debug, Clone, clap::Args)]
@@ -23,8 +23,8 @@ pub struct Options {
     /// Judge and pass on paths without dot segments and repeated slashes, and redirect those with escaped slashes
     #[arg(long, default_value_t = true, num_args = 0..=1, default_missing_value = "true", action = clap::ArgAction::Set)]
     pub http_normalize_path: bool,
-    /// What the Ingresses, Gateways and CiliumEnvoyConfigs of one namespace may take of Envoy's memory, by an estimate; 0 for no limit
-    /// [default: 128]
+    /// What the Ingresses, Gateways and CiliumEnvoyConfigs of one namespace may take of Envoy's memory, by an estimate. The rules
+    /// for its pods may take as much again; 0 for no limit [default: 128]
     #[arg(long, value_name = "MIB")]
     pub envoy_namespace_limit: Option<usize>,
 }

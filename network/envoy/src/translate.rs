@@ -15,7 +15,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 use model::{Direction, Families, ListenerRef, SecretCopies};
 use serde_json::{Value, json};
 use statedb::Snapshot;
-use tables::{PolicyListener, Secret};
+use tables::{NamespaceLimit, PolicyListener, Secret};
 
 pub(crate) use self::routes::closed as closed_routes;
 use crate::Folder;
@@ -47,6 +47,7 @@ pub struct Settings {
     pub logs: bool,
     /// 0 for none.
     pub metrics_port: u16,
+    pub namespace_limit: NamespaceLimit,
 }
 
 /// The resources of one listener for policy, or of one CiliumEnvoyConfig.

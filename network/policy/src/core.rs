@@ -171,6 +171,11 @@ impl Core {
         ops
     }
 
+    /// The namespace of the local endpoints with this identity.
+    pub fn namespace_of(&self, id: NumericIdentity) -> Option<Arc<str>> {
+        self.sets.get(&id)?.labels.namespace().map(Arc::from)
+    }
+
     /// The selectors in use, with the identities that they select.
     pub fn selectors(&self) -> &SelectorCache {
         &self.cache

@@ -137,7 +137,7 @@ async fn resolve(mut tables: Inputs, options: Options, announced: Initializer<Po
         }
         let mut ops = core.resolve();
         let unused = match &mut proxy {
-            Some(proxy) => proxy.prepare(&mut ops).await,
+            Some(proxy) => proxy.prepare(&mut ops, &core).await,
             None => Vec::new(),
         };
         progress.policy_map = tables.map.write(|txn| {
@@ -166,6 +166,7 @@ async fn resolve(mut tables: Inputs, options: Options, announced: Initializer<Po
             (unpublished, publish_at) = (false, runtime::now() + PUBLISH_INTERVAL);
         }
         tokio::select! {
+            () = tokio::task::yield_now(), if proxy.as_ref().is_some_and(|proxy| proxy.ports.has_retries()) => {}
             () = rules.wait() => {}
             () = nodes.changed() => {}
             () = identities.wait() => {}

@@ -36,7 +36,7 @@ mod set_rows;
 pub use self::core::{Core, RowOp};
 pub use driver::{Inputs, Proxy, run};
 pub use host::{Host, host_labels};
-pub use listeners::{ListenerChanges, Listeners};
+pub use listeners::{Lack, ListenerChanges, Listeners};
 pub use options::{EnablePolicy, HttpRules, Limits, Options};
 pub use peer::PeerKey;
 pub use selector_cache::SelectorCache;

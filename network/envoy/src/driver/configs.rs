@@ -13,9 +13,9 @@ use statedb::{Changes, Initializer, Reader, Watch, Writer};
 use tables::{EnvoyBackends, NodeRow, PolicyLookup, PolicyMapRow, PolicyVerdict, RoutingObject, ServiceListeners};
 use tokio::sync::watch;
 
-use crate::NamespaceLimit;
 use crate::configs::{Configs, Ports};
 use crate::core::Core;
+use crate::namespace_limit;
 
 /// Longest wait for Envoy before Services lead to listeners all the same. After a start no frontend changes until then.
 const ANSWER: Duration = Duration::from_secs(5);
@@ -34,7 +34,6 @@ pub struct ConfigInputs {
     pub policy: Reader<PolicyMapRow>,
     pub aggregates: Aggregates,
     pub ports: Ports,
-    pub namespace_limit: NamespaceLimit,
     pub redirects: Writer<ServiceListeners>,
 }
 
@@ -95,7 +94,7 @@ impl Follower {
             Some(served) => served.by_name.contains_key(&config.name),
             None => has_port(config),
         };
-        self.beyond_limit = self.inputs.namespace_limit.apply(&mut configs, is_served);
+        self.beyond_limit = namespace_limit::apply(core.namespace_limit(), &mut configs, is_served);
         self.on_host = configs
             .by_name
             .values()

@@ -134,6 +134,34 @@ pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Regression: the HTTP rules of one namespace made the node's Envoy grow by 460 MiB, and so did the copies of a listener.
+pub(crate) fn and_rules_of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, near, .. } = cluster;
+    let headers = Vec::from_iter((0..6).map(|at| json!({"name": format!("x-{at}"), "value": "1", "mismatch": "LOG"})));
+    let rules = Vec::from_iter((0..300).map(|at| json!({"path": format!("/{at}"), "headerMatches": headers})));
+    let small = allow_at(PORT, &json!({"rules": {"http": [{"path": "/small"}]}}));
+    let large = allow_at(PORT + 1, &json!({"rules": {"http": rules}}));
+    let policy = Policy::new(cluster, &[spec("app=near", "ingress", &[small, large])])?;
+    cluster.shows("statedb show alarms", "the pods in demo need more than 128 MiB of Envoy")?;
+    gets(client, near.at(false, PORT), "GET /small", "near")?;
+    drop(policy);
+
+    // Each copy of it takes a little more than a third.
+    let ring = json!({"name": "ring", "type": "EDS", "eds_cluster_config": {"service_name": "demo/near:80"}, "lb_policy": "RING_HASH", "ring_hash_lb_config": {"minimum_ring_size": 65_536}});
+    let mut named = config("copied", None, ring.clone());
+    let another = |number| {
+        let mut ring = ring.clone();
+        ring["name"] = format!("ring-{number}").into();
+        typed("config.cluster.v3.Cluster", ring)
+    };
+    named["spec"]["resources"].as_array_mut().expect("it has resources").extend((1..9).map(another));
+    let _file = Objects::new(cluster, "copied", &[named])?;
+    let naming =
+        |at: u16| allow_at(PORT + 2 * at, &json!({"listener": {"envoyConfig": {"name": "copied"}, "name": "web"}}));
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[0, 1, 2].map(naming))])?;
+    cluster.shows("statedb show alarms", "demo/copied: some rules that name its listener allow nothing")
+}
+
 /// Regression: nothing said that a listener on the host's network takes the clients that this policy forbids.
 pub(crate) fn on_the_hosts_network_warn_of_the_policy_that_they_pass(cluster: &Cluster) -> Result<()> {
     const WARNING: &str = "the policies for reserved:ingress do NOT limit its clients";
