@@ -18,8 +18,16 @@ const INSTRUCTION: usize = 5;
 #[derive(Debug, Default)]
 pub(crate) struct Size {
     pub(crate) total: usize,
-    /// Routes that one object has and another repeats for its host count for both.
+    /// Routes that one object has and a younger one repeats for its host count for both.
     pub(crate) by_owner: BTreeMap<usize, usize>,
+}
+
+/// Routes that stand in several hosts.
+struct Repeated<'a> {
+    group: &'a Group,
+    uses: usize,
+    /// The owner of each, with the bytes of one copy of it and of all older ones.
+    by_age: Vec<(usize, usize)>,
 }
 
 pub(crate) fn size(listener: &Listener) -> Size {
@@ -29,14 +37,14 @@ pub(crate) fn size(listener: &Listener) -> Size {
         size.add(one.owner, own + new_resources(&mut used));
     }
     let mut of_route: HashMap<*const Route, usize> = HashMap::new();
-    let mut groups: HashMap<*const Rc<Route>, (&Group, usize, usize)> = HashMap::new();
+    let mut groups: HashMap<*const Rc<Route>, Repeated<'_>> = HashMap::new();
     for table in &listener.tables {
         size.total += table.misdirected.iter().flatten().map(|host| host.len() + 3).sum::<usize>() + 5 * OVERHEAD;
         for (host, all) in &table.hosts {
             let owner = all.first().and_then(|group| group.first()).map(|route| route.owner);
             size.add(owner, OVERHEAD + 2 * host.as_ref().map_or(0, String::len));
             for (index, group) in all.iter().enumerate() {
-                let (_, uses, of_group) = groups.entry(group.as_ptr()).or_insert_with(|| {
+                let repeated = groups.entry(group.as_ptr()).or_insert_with(|| {
                     let measure = |route: &Rc<Route>| {
                         *of_route.entry(Rc::as_ptr(route)).or_insert_with(|| {
                             let own: usize = routes::route(route, &mut used).iter().map(bytes).sum();
@@ -44,16 +52,21 @@ pub(crate) fn size(listener: &Listener) -> Size {
                             own + INSTRUCTION * route.matches.instructions()
                         })
                     };
-                    (group, 0, group.iter().map(measure).sum())
+                    let mut by_age: Vec<_> =
+                        group.iter().map(|route| route.owner).zip(group.iter().map(measure)).collect();
+                    by_age.sort_unstable();
+                    (1..by_age.len()).for_each(|at| by_age[at].1 += by_age[at - 1].1);
+                    Repeated { group, uses: 0, by_age }
                 });
-                *uses += 1;
+                repeated.uses += 1;
                 if let Some(owner) = owner.filter(|_| index > 0) {
-                    *size.by_owner.entry(owner).or_default() += *of_group;
+                    let older = &repeated.by_age[..repeated.by_age.partition_point(|(of, _)| *of < owner)];
+                    *size.by_owner.entry(owner).or_default() += older.last().map_or(0, |(_, bytes)| *bytes);
                 }
             }
         }
     }
-    for (group, uses, _) in groups.into_values() {
+    for Repeated { group, uses, .. } in groups.into_values() {
         group.iter().for_each(|route| size.add(Some(route.owner), uses * of_route[&Rc::as_ptr(route)]));
     }
     size

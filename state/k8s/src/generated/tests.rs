@@ -200,6 +200,19 @@ fn a_tenant_that_fills_a_port_loses_its_own_routes() {
     }
 }
 
+#[test]
+fn a_route_without_host_names_pushes_out_no_older_one() {
+    let header = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "x".repeat(4000)}]}}]);
+    let matches = Vec::from_iter((0..8).map(|it| json!({"path": {"value": format!("/{it}")}})));
+    let own = |it| json!({"hostnames": [format!("h{it}.shop.example")], "rules": [{"matches": [{"path": {"value": "/own"}}]}]});
+    let mut values = objects_of("http");
+    values.extend((0..100).map(|it| route("older", &format!("r{it}"), own(it))));
+    values.push(route("younger", "wide", json!({"rules": [{"filters": header, "matches": matches}]})));
+    let plan = plan_of(&values, &options(|_| {})).0;
+    let losers = plan.statuses.iter().filter(|it| it.value.to_string().contains("NoRoom"));
+    assert_eq!(Vec::from_iter(losers.map(|it| &*it.namespace)), ["younger"]);
+}
+
 /// Otherwise a tenant could take the Gateway beyond the limit of its namespace, and so close it for all.
 #[test]
 fn a_gateway_is_not_charged_for_the_routes_of_other_namespaces() {
