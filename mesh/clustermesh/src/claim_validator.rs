@@ -136,6 +136,16 @@ impl ClaimValidator for RemoteClaimValidator {
         Ok(())
     }
 
+    fn floating(&self, node: &mut Arc<Node>) -> Option<ClaimError> {
+        let claims = self.registry.claims();
+        let refusal =
+            |ip: IpAddr| self.may_have(&claims, ip.into()).err().map(|why| ClaimError::NodeAddress { ip, why });
+        let first = node.floating_addresses().find_map(|address| refusal(address.ip))?;
+        let kept: Vec<_> = node.floating_addresses().filter(|address| refusal(address.ip).is_none()).collect();
+        Arc::make_mut(node).set_floating_addresses(&kept);
+        Some(first)
+    }
+
     fn ip(&self, entry: &IpEntry) -> Result<(), ClaimError> {
         let (claims, prefix, cluster) = (self.registry.claims(), entry.prefix, &self.cluster);
         self.may_have(&claims, prefix).map_err(ClaimError::Address)?;

@@ -25,6 +25,7 @@ mod envoy_config;
 mod event;
 mod exposure;
 mod fixed_identity;
+mod floating_address;
 mod given_labels;
 mod global_namespaces;
 mod global_service;
@@ -86,6 +87,7 @@ pub use envoy_config::{
 pub use event::{DatapathEvent, EventKind, EventTuple, MatchType, TracePoint, TraceReason, Verdict};
 pub use exposure::{Assigned, ExposedType, Exposure};
 pub use fixed_identity::{FixedIdentities, InvalidFixedIdentity};
+pub use floating_address::{FloatingAddress, FloatingCover};
 pub use given_labels::{GivenLabels, InvalidGivenLabel};
 pub use global_namespaces::{GlobalNamespaces, InvalidGlobalNamespaces};
 pub use global_service::{GlobalService, PortMap, ZoneHints};

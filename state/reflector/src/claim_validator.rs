@@ -3,6 +3,8 @@
 //! A key alone shows whether it is well formed and about its own cluster. Whether it claims what is somebody else's depends on
 //! the nodes of all clusters, and changes with them.
 
+use std::sync::Arc;
+
 use model::{EndpointSlice, GlobalService, IpEntry, Node};
 use tokio::sync::watch;
 
@@ -19,6 +21,9 @@ pub trait ClaimValidator: Send + Sync + 'static {
     ///
     /// The claim, whose it is, and which rule.
     fn node(&self, node: &Node) -> Result<(), ClaimError>;
+
+    /// Removes the floating addresses that a node may not have, and returns why for the first.
+    fn floating(&self, node: &mut Arc<Node>) -> Option<ClaimError>;
 
     /// An address must be inside its cluster, behind one of its nodes.
     ///

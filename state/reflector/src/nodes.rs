@@ -76,9 +76,11 @@ impl Decode for NodeDecode {
         wire::node::is_removed(value)
     }
 
-    fn admit(&self, row: NodeRow) -> Admitted<NodeRow> {
-        self.validator.as_ref().map_or(Ok(()), |validator| validator.node(&row.node))?;
-        Ok((row, None))
+    fn admit(&self, mut row: NodeRow) -> Admitted<NodeRow> {
+        let Some(validator) = &self.validator else { return Ok((row, None)) };
+        validator.node(&row.node)?;
+        let left_out = validator.floating(&mut row.node);
+        Ok((row, left_out))
     }
 
     fn name(&self, row: &NodeRow) -> String {

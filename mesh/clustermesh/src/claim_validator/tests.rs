@@ -97,6 +97,16 @@ fn nodes_claim_no_range_of_others() {
 }
 
 #[test]
+fn a_node_loses_the_floating_addresses_of_others() {
+    let (_writer, validator) = bench();
+    let floating = ["10.1.1.9", "198.51.100.1"].map(|ip| model::FloatingAddress { ip: ip.parse().unwrap(), since: 1 });
+    let mut node = node("evil", "v2", "192.0.2.4", "10.3.2.0/24").node;
+    Arc::make_mut(&mut node).set_floating_addresses(&floating);
+    assert!(validator.floating(&mut node).unwrap().to_string().contains("belongs to 10.1.1.0/24 of east/e1"));
+    assert!(node.floating_addresses().eq([floating[1]]));
+}
+
+#[test]
 fn a_slice_loses_what_is_not_its_clusters() {
     let (_writer, validator) = bench();
     let addresses = ["10.3.1.7", "10.1.1.7"].map(|ip| ip.parse().unwrap()).into();

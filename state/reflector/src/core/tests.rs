@@ -360,6 +360,10 @@ impl crate::ClaimValidator for Wall {
         Ok(())
     }
 
+    fn floating(&self, _node: &mut Arc<model::Node>) -> Option<ClaimError> {
+        None
+    }
+
     fn ip(&self, entry: &model::IpEntry) -> Result<(), ClaimError> {
         match self.0.load(std::sync::atomic::Ordering::Relaxed) {
             true => Err(ClaimError::ReservedIdentity(entry.identity)),
