@@ -188,6 +188,7 @@ fn resolve_policy(
             ipv6_underlay: args.has_ipv6_underlay(),
             dual_stack: families.ipv4 && families.ipv6,
             tunnels_to: tunnels_to(args),
+            floating: args.encryption.floating_cover(args.defaults(), args.traffic.routing.is_native()),
         },
         further,
     };

@@ -229,6 +229,7 @@ fn merge(tasks: &Tasks, tables: &Tables, cluster: ClusterName) -> Result<()> {
             ipv6_underlay: false,
             dual_stack: false,
             tunnels_to: ipcache::TunnelsTo::Able,
+            floating: Default::default(),
         },
         further: watch::channel(Default::default()).1,
     };

@@ -11,13 +11,13 @@
 
 mod capture;
 mod driver;
+mod floating;
 mod guard;
 mod ipsec;
 mod kernel_rows;
 mod metrics;
 mod obstacle;
 mod options;
-mod other_addresses;
 mod peer;
 mod published;
 mod reconciler;

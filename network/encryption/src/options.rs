@@ -7,7 +7,7 @@ use std::time::Duration;
 use anyhow::{Result, bail, ensure};
 use clap::ArgAction::Set;
 use datapath::Encryption;
-use model::{ClusterName, Prefix};
+use model::{ClusterName, Defaults, FloatingCover, NewDefault, Prefix};
 
 /// How packets between nodes are encrypted
 #[derive(Debug, Clone, clap::Args)]
@@ -49,6 +49,9 @@ pub struct Options {
     /// Clusters, also this one, whose nodes may be reached in the clear as long as they do not encrypt
     #[arg(long, value_name = "CLUSTER,...", value_delimiter = ',')]
     pub encryption_clear_clusters: Vec<ClusterName>,
+    /// Floating addresses of nodes that pods reach in the clear, because they also move to other hosts, or while the store is down
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    pub encryption_clear_addresses: Vec<Prefix>,
     /// Send nothing in the clear to the pods of this cluster's nodes that do not encrypt, whatever else allows it
     #[arg(long, alias = "enable-encryption-strict-mode", default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_encryption_strict_mode_egress: bool,
@@ -92,6 +95,16 @@ impl Options {
 
     pub(crate) fn is_strict(&self) -> bool {
         self.enable_encryption_strict_mode_egress || self.enable_encryption_strict_mode_ingress
+    }
+
+    /// IPsec with native routing covers no address of a node.
+    pub fn floating_cover(&self, defaults: Defaults, is_native: bool) -> FloatingCover {
+        let covers_nodes = self.enable_wireguard || (self.enable_ipsec && !is_native);
+        if covers_nodes && (self.enable_encryption_strict_mode_egress || defaults.have(NewDefault::ClearOnlyByOption)) {
+            FloatingCover::AllExcept(self.encryption_clear_addresses.clone())
+        } else {
+            FloatingCover::None
+        }
     }
 
     pub fn apply(&self, config: &mut datapath::Config) -> Result<()> {

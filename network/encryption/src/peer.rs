@@ -4,7 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use datapath::encryption::Protected;
-use model::{AddressKind, ClusterName, NewDefault, Node};
+use model::{AddressKind, ClusterName, FloatingCover, NewDefault, Node};
 
 use crate::Config;
 use crate::obstacle::Obstacle;
@@ -26,11 +26,15 @@ pub(crate) struct Peer {
     pub(crate) floor: Limits,
     /// It is still reached in the clear, as before, because it is not certain yet that it can decrypt.
     pub(crate) is_waiting: bool,
-    /// Those of its [other addresses](crate::other_addresses) from which it may send.
-    pub(crate) other_addresses: Vec<IpAddr>,
+    /// The [floating addresses](crate::floating) that count as its own.
+    pub(crate) floating: Vec<IpAddr>,
 }
 
 impl Config {
+    pub(crate) fn floating_cover(&self) -> FloatingCover {
+        self.options.floating_cover(self.defaults, self.datapath.native_routing)
+    }
+
     /// Whether the administrator has allowed packets in the clear with a cluster, by an option or by keeping older defaults.
     pub(crate) fn lets_be_clear(&self, cluster: &ClusterName) -> bool {
         let is_by_default = *cluster == self.own.cluster && !self.defaults.have(NewDefault::ClearOnlyByOption);
@@ -106,7 +110,7 @@ impl Peer {
             Some(_) if expects_node_encryption(config, own, &node) => Limits::ALL,
             Some(_) => Limits::STRANGER,
         };
-        Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false, other_addresses: Vec::new() }
+        Self { node, obstacle, limits, floor: allowed.at_most(limits), is_waiting: false, floating: Vec::new() }
     }
 
     /// Whether packets to it may stay in the clear until it can decrypt.

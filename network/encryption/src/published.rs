@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{AddressKind, Node};
+use model::{AddressKind, FloatingAddress, Node};
 
 use crate::options::NodeSelector;
-use crate::{other_addresses, store_ports};
+use crate::store_ports;
 
 /// `pods` or `nodes`. Cilium's nodes do not have it, and send what is between a pod and a node in the clear.
 pub(crate) const SCOPE: &str = "causeway/encrypts";
@@ -31,6 +31,7 @@ pub struct Published {
     pub(crate) boot_id: Option<Arc<str>>,
     /// The addresses on the node's devices.
     pub(crate) held: BTreeSet<IpAddr>,
+    pub(crate) floating: Vec<FloatingAddress>,
     /// With node encryption: the nodes that do without it.
     pub(crate) opt_out: Option<NodeSelector>,
 }
@@ -44,14 +45,14 @@ impl Published {
         if let Some(boot_id) = &self.boot_id {
             node.boot_id = Arc::clone(boot_id);
         }
-        let optional =
-            [SPARE_KEY, ROTATION, store_ports::ANNOTATION, Node::HELD_EXTERNAL_IPS, other_addresses::ANNOTATION];
+        let optional = [SPARE_KEY, ROTATION, store_ports::ANNOTATION, Node::HELD_EXTERNAL_IPS];
         node.annotations.retain(|name, _| !optional.contains(&name.as_str()));
         let held = node.ips(AddressKind::ExternalIp).filter(|ip| self.held.contains(ip));
         let held: Vec<String> = held.map(|ip| ip.to_string()).collect();
         if !held.is_empty() {
             node.annotations.insert(Node::HELD_EXTERNAL_IPS.to_owned(), held.join(","));
         }
+        node.set_floating_addresses(&self.floating);
         node.annotations.insert(SCOPE.to_owned(), if opts_out == Some(false) { "nodes" } else { "pods" }.to_owned());
         node.annotations.extend(self.annotations.iter().map(|(name, value)| ((*name).to_owned(), value.clone())));
     }

@@ -1,35 +1,35 @@
 //! One round: from the nodes to the maps, and to WireGuard or IPsec.
 
+mod notices;
+
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
-use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps, Protected};
-use model::{ClusterName, NewDefault, Node, Source};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
+use model::{FloatingAddress, NewDefault, Node, Source};
 use netlink::Netlink;
 use statedb::Snapshot;
-use tables::{Alarm, NodeRow};
+use tables::NodeRow;
 
 use crate::guard::{self, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
-use crate::peer::{self, Peer};
+use crate::peer::Peer;
 use crate::removals::Removals;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
-use crate::{Config, Published, other_addresses};
+use crate::{Config, Published, floating};
 
 /// How often the kernel is read, to undo what others have changed.
 const COMPARE: Duration = Duration::from_secs(60);
 /// How long unknown nodes are reached in the clear when encryption is turned on and a cluster cannot be read.
 const BEGINNING: Duration = Duration::from_secs(120);
-/// A node that has not answered after this time is named in an alarm.
-const SILENCE: Duration = Duration::from_secs(20);
 
 /// What a round works on.
 pub(crate) struct Round<'a> {
@@ -56,6 +56,7 @@ pub(crate) struct Reconciler {
     store_ports: StorePorts,
     /// The addresses on the node's devices when the kernel was last read, each with its device.
     held: Vec<(u32, IpAddr)>,
+    floating: Vec<FloatingAddress>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
     ranges: KernelRows<EncryptedRange, ()>,
@@ -83,6 +84,7 @@ impl Reconciler {
             removals: Removals::watch(kind)?,
             store_ports: StorePorts::default(),
             held: Vec::new(),
+            floating: Vec::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
             config,
@@ -133,7 +135,9 @@ impl Reconciler {
         if self.own.addresses != own_before.addresses {
             self.held = held_addresses()?;
         }
-        other_addresses::admit(&mut self.peers, &self.own, self.held.iter().map(|(_, ip)| *ip));
+        let now_ms = runtime::wall().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
+        self.floating = floating::dated(&floating::of_own(&self.own, &self.held), &self.floating, &self.peers, now_ms);
+        floating::admit(&mut self.peers, &self.own, self.held.iter().map(|(_, ip)| *ip));
         let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
         let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);
         let store_ports = &self.store_ports.exempt;
@@ -219,11 +223,7 @@ impl Reconciler {
             Method::Ipsec(it) => it.published(),
         };
         published.held = self.held.iter().map(|(_, ip)| *ip).collect();
-        let others: Vec<String> =
-            other_addresses::of_own(&self.own, &self.held).iter().map(IpAddr::to_string).collect();
-        if matches!(self.method, Method::Wireguard(_)) && !others.is_empty() {
-            published.annotations.push((other_addresses::ANNOTATION, others.join(",")));
-        }
+        published.floating.clone_from(&self.floating);
         if self.config.options.encrypt_node {
             let ports: Vec<String> = self.store_ports.exempt.iter().map(u16::to_string).collect();
             published.annotations.push((store_ports::ANNOTATION, ports.join(",")));
@@ -279,7 +279,10 @@ impl Reconciler {
             let (key, trouble) = match &self.method {
                 Method::Wireguard(it) => (
                     peer.node.wireguard_pub_key.to_string(),
-                    (!it.has_answered(&peer.node)).then_some("no handshake yet"),
+                    match it.has_answered(&peer.node) {
+                        false => Some("no handshake yet"),
+                        true => it.has_lapsed(&peer.node).then_some("no handshake any more"),
+                    },
                 ),
                 Method::Ipsec(it) => (peer.node.encryption_key.to_string(), it.trouble(peer)),
             };
@@ -288,82 +291,6 @@ impl Reconciler {
         };
         status.nodes = self.states().map(node).collect();
         Ok(status)
-    }
-
-    /// An exception that was for a change would let the next node that loses its option be reached in the clear.
-    fn needless_exception(&self) -> Option<Alarm> {
-        let all_encrypt = |cluster: &&ClusterName| {
-            let mut states = self.states().filter(|(peer, _)| peer.node.cluster == **cluster).peekable();
-            states.peek().is_some() && states.all(|(_, state)| state == "encrypted")
-        };
-        let cluster = self.config.options.encryption_clear_clusters.iter().find(all_encrypt)?;
-        let text = format!(
-            "all nodes of {cluster} encrypt, so take it out of --encryption-clear-clusters; on a host that has joined, that may be in \
-             cluster.yaml"
-        );
-        Some(Alarm::notice("encryption/exception", text))
-    }
-
-    /// What an operator should know. None of it is a reason to restart the agent.
-    pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
-        let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
-            let first = peers.first()?;
-            let more = if peers.len() > 1 { format!(" and {} more", peers.len() - 1) } else { String::new() };
-            let why = first.obstacle.map(|why| format!(" ({})", why.text())).unwrap_or_default();
-            Some(Alarm::notice(format!("encryption/{name}"), format!("node {}{why}{more}: {text}", first.name())))
-        };
-        let with = |wanted| self.states().filter(move |(_, state)| *state == wanted).map(|(peer, _)| peer);
-        let of_own_cluster = with("clear").filter(|peer| peer.node.cluster == self.own.cluster);
-        let blocked: Vec<&Peer> = with("blocked").collect();
-        let advice = blocked.first().and_then(|peer| peer.obstacle).map(Obstacle::advice).unwrap_or_default();
-        let without_nodes = with("encrypted").filter(|peer| {
-            peer.limits.sent < Protected::ALL && peer::expects_node_encryption(&self.config, &self.own, &peer.node)
-        });
-        let mut notices = vec![
-            notice(
-                "clear-nodes",
-                without_nodes.collect(),
-                "what the nodes themselves send each other is NOT encrypted; turn --encrypt-node on there",
-            ),
-            self.needless_exception(),
-            notice("clear", of_own_cluster.collect(), "packets are NOT encrypted; turn the same encryption on there"),
-            notice("blocked", blocked, &format!("pods there are cut off; {advice}")),
-        ];
-        let usable = self.peers.iter().filter(|peer| peer.obstacle.is_none());
-        notices.extend(match &self.method {
-            Method::Wireguard(it) => {
-                let is_silent = |peer: &&Peer| it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE);
-                let silent: Vec<&Peer> = usable.filter(is_silent).collect();
-                let is_clear = silent.iter().any(|peer| peer.is_waiting);
-                let meanwhile = if is_clear { ", so packets are still NOT encrypted" } else { "" };
-                let text = format!(
-                    "no WireGuard handshake{meanwhile}; if the node is up, let UDP 51871 through, or run `causeway doctor`"
-                );
-                [notice("no-handshake", silent, &text), it.notice()]
-            }
-            Method::Ipsec(it) => {
-                let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";
-                [notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
-            }
-        });
-        if self.config.options.encrypt_node && !self.store_ports.left_out.is_empty() {
-            let text = format!(
-                "stores use too many ports, so {:?} are encrypted, and a new key would cut their clusters off: give the API \
-                 servers of the mesh fewer different ports",
-                self.store_ports.left_out
-            );
-            notices.push(Some(Alarm::notice("encryption/store-ports", text)));
-        }
-        let others = other_addresses::of_own(&self.own, &self.held);
-        let is_exposed = self.config.options.is_strict() && peer::scope(&self.own) != Some("nodes");
-        if let Some(first) = others.first().filter(|_| is_exposed) {
-            let text = format!(
-                "packets for {first} are NOT encrypted, because this node's record lacks that address: unless it moves between \
-                 nodes, list it as an ExternalIP of the Node"
-            );
-            notices.push(Some(Alarm::notice("encryption/other-address", text)));
-        }
-        notices.into_iter().flatten().collect()
     }
 }
 

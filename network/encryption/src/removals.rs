@@ -28,50 +28,54 @@ const XFRM_DELETES: [u16; 4] = [17, 20, 28, 29];
 const MOST: usize = 4096;
 
 pub(crate) struct Removals {
-    socket: Socket,
-    kind: Kind,
+    routes: Socket,
+    xfrm: Option<Socket>,
 }
 
 impl Removals {
     pub(crate) fn watch(kind: Kind) -> Result<Self> {
-        let (protocol, groups) = match kind {
-            Kind::Wireguard => (NETLINK_ROUTE, ROUTE_GROUPS),
-            Kind::Ipsec => (NETLINK_XFRM, XFRM_GROUPS),
-        };
-        let open = || {
-            let mut socket = Socket::new(protocol)?;
-            socket.bind(&SocketAddr::new(0, 0))?;
-            groups.iter().try_for_each(|group| socket.add_membership(*group))?;
-            socket.set_non_blocking(true)?;
-            io::Result::Ok(socket)
-        };
-        Ok(Self { socket: open().context("watch the kernel's routes and states")?, kind })
+        let routes = listen(NETLINK_ROUTE, ROUTE_GROUPS).context("watch the kernel's routes")?;
+        let xfrm = (kind == Kind::Ipsec).then(|| listen(NETLINK_XFRM, XFRM_GROUPS));
+        Ok(Self { routes, xfrm: xfrm.transpose().context("watch the kernel's states of IPsec")? })
     }
 
     /// Whether there may have been any since the last call. Our own count too.
-    pub(crate) fn take(&mut self) -> bool {
-        let mut has_any = false;
-        for _ in 0..MOST {
-            match self.socket.recv_from_full() {
-                Ok((message, _)) => has_any |= self.is_removal(&message),
-                Err(error) if error.kind() == io::ErrorKind::WouldBlock => return has_any,
-                // The socket has overflowed.
-                Err(_) => has_any = true,
-            }
-        }
-        true
+    pub(crate) fn take(&self) -> bool {
+        let has_lost_states =
+            self.xfrm.as_ref().is_some_and(|socket| has_any(socket, |number, _| XFRM_DELETES.contains(&number)));
+        has_any(&self.routes, changes_routing) || has_lost_states
     }
+}
 
-    fn is_removal(&self, message: &[u8]) -> bool {
-        let Ok(message) = NetlinkBuffer::new_checked(message) else { return false };
-        let number = message.message_type();
-        let table = message.payload().get(TABLE_OFFSET).copied();
-        match self.kind {
-            Kind::Wireguard if ADDRESS_CHANGES.contains(&number) => {
-                message.payload().get(SCOPE_OFFSET) == Some(&GLOBAL_SCOPE)
+fn listen(protocol: isize, groups: &[u32]) -> io::Result<Socket> {
+    let mut socket = Socket::new(protocol)?;
+    socket.bind(&SocketAddr::new(0, 0))?;
+    groups.iter().try_for_each(|group| socket.add_membership(*group))?;
+    socket.set_non_blocking(true)?;
+    Ok(socket)
+}
+
+/// Reads all messages. `counts` gets the type and the payload of each.
+fn has_any(socket: &Socket, counts: fn(u16, &[u8]) -> bool) -> bool {
+    let mut has_any = false;
+    for _ in 0..MOST {
+        match socket.recv_from_full() {
+            Ok((bytes, _)) => {
+                let message = NetlinkBuffer::new_checked(&bytes);
+                has_any |= message.is_ok_and(|message| counts(message.message_type(), message.payload()));
             }
-            Kind::Wireguard => number == DELETE_RULE || (number == DELETE_ROUTE && table == Some(WIDE_TABLE)),
-            Kind::Ipsec => XFRM_DELETES.contains(&number),
+            Err(error) if error.kind() == io::ErrorKind::WouldBlock => return has_any,
+            // The socket has overflowed.
+            Err(_) => has_any = true,
         }
+    }
+    true
+}
+
+fn changes_routing(number: u16, payload: &[u8]) -> bool {
+    match number {
+        DELETE_RULE => true,
+        DELETE_ROUTE => payload.get(TABLE_OFFSET) == Some(&WIDE_TABLE),
+        _ => ADDRESS_CHANGES.contains(&number) && payload.get(SCOPE_OFFSET) == Some(&GLOBAL_SCOPE),
     }
 }

@@ -3,6 +3,7 @@
 mod device;
 mod kernel;
 mod key;
+mod lapses;
 mod plan;
 mod rotation;
 mod routes;
@@ -139,7 +140,12 @@ impl Wireguard {
     /// During a rotation the spare device carries the packets.
     pub(crate) fn has_any_handshake(&self, peer: &Peer) -> bool {
         let mut devices = self.devices.iter().zip(keys_of(peer));
-        devices.any(|(device, key)| key.is_some_and(|key| device.view().has_answered(&key)))
+        devices.any(|(device, key)| key.is_some_and(|key| device.view().has_answered(&key) && !device.lapses.has(&key)))
+    }
+
+    /// Whether it has answered once, and does no longer.
+    pub(crate) fn has_lapsed(&self, node: &Node) -> bool {
+        PublicKey::parse(&node.wireguard_pub_key).is_some_and(|key| self.devices[MAIN].lapses.has(&key))
     }
 
     pub(crate) fn silent_since(&self, node: &Node) -> Option<Instant> {

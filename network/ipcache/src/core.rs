@@ -7,6 +7,7 @@ use model::{ClusterName, EndpointId, IdentityScope, NumericIdentity, Prefix, Sou
 use statedb::{RowRef, Snapshot};
 use tables::{Endpoint, Identity, IpClaim, IpcacheRow, Origin, PolicyProgress};
 
+use crate::FloatingClaim;
 use crate::capacity::{Capacity, MapSizes};
 
 /// One source's claim about a prefix.
@@ -39,6 +40,7 @@ pub struct Core {
     own_ips: Vec<IpAddr>,
     endpoints: BTreeMap<Prefix, (EndpointId, Claim)>,
     nodes: BTreeMap<Prefix, Vec<Claim>>,
+    floating: BTreeMap<Prefix, Vec<FloatingClaim>>,
     /// The CIDR ranges that policies name.
     cidrs: BTreeMap<Prefix, Claim>,
     /// Prefixes whose rows must be computed again, in any order and with duplicates.
@@ -93,6 +95,7 @@ impl Core {
             own_ips,
             endpoints: BTreeMap::new(),
             nodes: BTreeMap::new(),
+            floating: BTreeMap::new(),
             cidrs: BTreeMap::new(),
             dirty: Vec::new(),
             waiting: BTreeMap::new(),
@@ -141,13 +144,36 @@ impl Core {
         }
     }
 
+    /// A node's floating addresses changed from `before` to `now`.
+    pub fn handle_floating(&mut self, before: &[FloatingClaim], now: Vec<FloatingClaim>) {
+        for gone in before {
+            let holders = self.floating.entry(gone.prefix).or_default();
+            if let Some(at) = holders.iter().position(|held| held == gone) {
+                holders.remove(at);
+            }
+            if holders.is_empty() {
+                self.floating.remove(&gone.prefix);
+            }
+            self.dirty.push(gone.prefix);
+        }
+        for held in now {
+            self.dirty.push(held.prefix);
+            self.floating.entry(held.prefix).or_default().push(held);
+        }
+    }
+
     /// Marks a prefix and the ranges within it, which are behind the same node.
     fn touch(&mut self, prefix: Prefix) {
         self.dirty.push(prefix);
         if !prefix.is_host() {
             let within = self.cidrs.range(prefix..).map(|(range, _)| *range).take_while(|range| prefix.covers(*range));
             self.dirty.extend(within);
+            self.touch_floating(prefix);
         }
+    }
+
+    fn touch_floating(&mut self, range: Prefix) {
+        self.dirty.extend(self.floating.range(range..).map(|(ip, _)| *ip).take_while(|ip| range.covers(*ip)));
     }
 
     /// A CIDR range has this identity. `None`: it no longer has one of its own.
@@ -160,6 +186,7 @@ impl Core {
             }
             None => drop(self.cidrs.remove(&prefix)),
         }
+        self.touch_floating(prefix);
         self.dirty.push(prefix);
     }
 
@@ -260,7 +287,8 @@ impl Core {
         };
         let Some(best) = claims.iter().map(|claim| claim.origin.source).max() else {
             self.conflicts.remove(&prefix);
-            return self.cidrs.get(&prefix).filter(|cidr| !cidr.is_of_node()).map(|cidr| self.behind(prefix, cidr));
+            let named = self.cidrs.get(&prefix).filter(|cidr| !cidr.is_of_node());
+            return self.latest_holder(prefix).or_else(|| named.map(|cidr| self.behind(prefix, cidr)));
         };
         let mut rivals: Vec<Claim> = claims.into_iter().filter(|claim| claim.origin.source == best).collect();
         let contested = rivals.iter().any(|claim| claim.origin.cluster != rivals[0].origin.cluster);
@@ -286,17 +314,35 @@ impl Core {
         }
     }
 
+    /// The own cluster goes before others. The address keeps the identity of the narrowest range that policies name.
+    fn latest_holder(&self, prefix: Prefix) -> Option<Claim> {
+        let latest = self.floating.get(&prefix)?.iter().max_by_key(|held| (held.claim.origin.source, held.since))?;
+        if self.node_around(prefix).is_some() {
+            return None;
+        }
+        let mut named = std::iter::once(prefix).chain(wider(prefix)).filter_map(|range| self.cidrs.get(&range));
+        let identity = named.find(|cidr| !cidr.is_of_node()).unwrap_or(&latest.claim).identity;
+        Some(Claim { identity, ..latest.claim.clone() })
+    }
+
+    fn node_around(&self, prefix: Prefix) -> Option<&Claim> {
+        wider(prefix).filter(|range| range.bits() > 0).find_map(|range| self.nodes.get(&range)?.first())
+    }
+
     /// A range within a node's pod CIDR is behind that node.
     fn behind(&self, prefix: Prefix, cidr: &Claim) -> Claim {
-        let wider = (1..prefix.bits()).rev().filter_map(|bits| Prefix::try_new(prefix.addr(), bits).ok());
-        let node = wider.filter_map(|wide| self.nodes.get(&wide)).find_map(|claims| claims.first());
-        match node {
+        match self.node_around(prefix) {
             Some(node) => {
                 Claim { tunnel_endpoint: node.tunnel_endpoint, encrypt_key: node.encrypt_key, ..cidr.clone() }
             }
             None => cidr.clone(),
         }
     }
+}
+
+/// The ranges that contain a prefix, the narrowest first.
+fn wider(prefix: Prefix) -> impl Iterator<Item = Prefix> {
+    (0..prefix.bits()).rev().filter_map(move |bits| Prefix::try_new(prefix.addr(), bits).ok())
 }
 
 #[cfg(test)]

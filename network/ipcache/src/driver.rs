@@ -9,7 +9,7 @@ use tables::{Alarm, CidrIdentity, Endpoint, Identity, IpClaim, IpcacheRow, NodeR
 
 use tokio::sync::watch;
 
-use crate::{Core, MapSizes, Own, RowOp, node_claims, own_claims};
+use crate::{Core, MapSizes, Own, RowOp, floating_claims, node_claims, own_claims};
 
 /// The tables that the merge reads and writes.
 pub struct Inputs {
@@ -81,6 +81,10 @@ async fn merge(mut tables: Inputs, announced: Initializer<IpcacheRow>) {
                 Change::Upsert(row) => (known.insert(key, row.clone()), Some(row)),
                 Change::Delete(_) => (known.remove(&key), None),
             };
+            let floating = |row: &Option<RowRef<NodeRow>>| {
+                row.as_ref().map(|row| floating_claims(&row.node, &tables.own)).unwrap_or_default()
+            };
+            core.handle_floating(&floating(&before), floating(&now));
             let claims = |row: RowRef<NodeRow>| node_claims(&row.node, &tables.own);
             core.handle_node(before.map(claims).unwrap_or_default(), now.map(claims).unwrap_or_default());
         }

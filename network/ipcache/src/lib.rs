@@ -19,4 +19,4 @@ mod node_claims;
 pub use self::core::{Claim, Core, RowOp};
 pub use capacity::MapSizes;
 pub use driver::{Inputs, run};
-pub use node_claims::{Own, TunnelsTo, node_claims, own_claims};
+pub use node_claims::{FloatingClaim, Own, TunnelsTo, floating_claims, node_claims, own_claims};

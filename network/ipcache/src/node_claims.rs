@@ -2,7 +2,7 @@
 
 use std::net::IpAddr;
 
-use model::{Ability, AddressKind, ClusterName, Node, NodeName, NumericIdentity, Prefix, Source};
+use model::{Ability, AddressKind, ClusterName, FloatingCover, Node, NodeName, NumericIdentity, Prefix, Source};
 use tables::Origin;
 
 use crate::Claim;
@@ -22,6 +22,16 @@ pub struct Own {
     pub ipv6_underlay: bool,
     /// The nodes whose internal addresses its pods may reach through the tunnel.
     pub tunnels_to: TunnelsTo,
+    /// The floating addresses that lie behind the nodes that hold them.
+    pub floating: FloatingCover,
+}
+
+/// A node's claim about a [floating address](model::FloatingAddress). It counts only where there is no other.
+#[derive(Debug, Clone, PartialEq)]
+pub struct FloatingClaim {
+    pub(crate) prefix: Prefix,
+    pub(crate) since: u64,
+    pub(crate) claim: Claim,
 }
 
 /// Release 0.2.0 refuses packets for its node ports that come through the tunnel.
@@ -83,13 +93,38 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
     }
     if !is_own {
         for cidr in node.pod_cidrs() {
-            let world = match cidr.is_ipv4() {
-                _ if !own.dual_stack => NumericIdentity::WORLD,
-                true => NumericIdentity::WORLD_IPV4,
-                false => NumericIdentity::WORLD_IPV6,
-            };
-            claims.push((cidr, claim(world, tunnel, Source::Generated)));
+            claims.push((cidr, claim(own.world_of(cidr), tunnel, Source::Generated)));
         }
     }
     claims
+}
+
+/// For policy such an address stays one of the world, as it is without encryption.
+pub fn floating_claims(node: &Node, own: &Own) -> Vec<FloatingClaim> {
+    let is_own = node.cluster == own.cluster && node.name == own.name;
+    let Some(tunnel) = node.tunnel_ip_preferring(own.ipv6_underlay).filter(|_| !is_own) else { return Vec::new() };
+    let covered = node.floating_addresses().filter(|address| own.floating.covers(address.ip));
+    covered
+        .map(|address| {
+            let prefix = Prefix::host(address.ip);
+            let claim = Claim {
+                identity: own.world_of(prefix),
+                tunnel_endpoint: Some(tunnel),
+                is_on_underlay: true,
+                encrypt_key: node.encryption_key,
+                origin: Origin::new(node.source, node.cluster.clone()),
+            };
+            FloatingClaim { prefix, since: address.since, claim }
+        })
+        .collect()
+}
+
+impl Own {
+    fn world_of(&self, prefix: Prefix) -> NumericIdentity {
+        match prefix.is_ipv4() {
+            _ if !self.dual_stack => NumericIdentity::WORLD,
+            true => NumericIdentity::WORLD_IPV4,
+            false => NumericIdentity::WORLD_IPV6,
+        }
+    }
 }

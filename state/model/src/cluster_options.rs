@@ -16,7 +16,7 @@ const PROTOCOL: &str = "tunnel-protocol";
 const PORT: &str = "tunnel-port";
 
 /// Each with its default.
-const OF_ENCRYPTION: [(&str, &str); 9] = [
+const OF_ENCRYPTION: [(&str, &str); 10] = [
     (WIREGUARD, "false"),
     (IPSEC, "false"),
     ("encrypt-node", "false"),
@@ -25,6 +25,7 @@ const OF_ENCRYPTION: [(&str, &str); 9] = [
     ("enable-encryption-strict-mode-egress", "false"),
     ("enable-encryption-strict-mode-ingress", "false"),
     ("encryption-strict-egress-cidr", ""),
+    ("encryption-clear-addresses", ""),
     (CLEAR_CLUSTERS, ""),
 ];
 const OF_TUNNEL: [(&str, &str); 2] = [(PROTOCOL, "vxlan"), (PORT, "0")];

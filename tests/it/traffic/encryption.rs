@@ -120,7 +120,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("fragments", ways::encrypted_fragments_pass)
         .step("an external address", ways::an_external_address_is_covered)
         .step("forged for a load balancer", ways::a_load_balancer_takes_no_forged_packet)
-        .step("a floating address", ways::a_floating_address_answers)
+        .step("a floating address", ways::a_floating_address_is_covered)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }
@@ -185,6 +185,7 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
     .step("an external address", ways::an_external_address_is_covered)
+    .step("a floating address", ways::a_floating_address_is_covered)
     .run();
 }
 

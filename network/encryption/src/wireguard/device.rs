@@ -10,6 +10,7 @@ use datapath::encryption::ENCRYPTED_MARK;
 use netlink::{LinkKind, Netlink};
 
 use super::key::{PrivateKey, PublicKey};
+use super::lapses::Lapses;
 use super::{Allowed, kernel, userspace};
 use crate::Config;
 use crate::kernel_rows::KernelRows;
@@ -73,6 +74,7 @@ pub(super) struct Device {
     peers: KernelRows<PublicKey, PeerConfig>,
     /// Of the peers that have had one.
     handshakes: BTreeMap<PublicKey, i64>,
+    pub(super) lapses: Lapses,
     next_reading: Option<Instant>,
 }
 
@@ -84,9 +86,9 @@ impl View<'_> {
 
 impl Device {
     pub(super) fn new(name: &'static str, port: u16, config: &Config) -> Self {
-        let (peers, handshakes) = Default::default();
+        let (peers, handshakes, lapses) = Default::default();
         let folder = config.state_dir.join("wireguard");
-        Self { name, index: 0, port, folder, program: None, peers, handshakes, next_reading: None }
+        Self { name, index: 0, port, folder, program: None, peers, handshakes, lapses, next_reading: None }
     }
 
     pub(super) fn view(&self) -> View<'_> {
@@ -132,7 +134,8 @@ impl Device {
     }
 
     pub(super) fn expects_handshake(&self, now: Instant) -> bool {
-        self.handshakes.len() < self.peers.rows.len() && self.next_reading.is_none_or(|at| now >= at)
+        let lacks_one = self.handshakes.len() < self.peers.rows.len() || self.lapses.has_any();
+        lacks_one && self.next_reading.is_none_or(|at| now >= at)
     }
 
     pub(super) fn get(&self) -> Result<State> {
@@ -157,6 +160,8 @@ impl Device {
         }
         self.next_reading = Some(now + READING_PAUSE * state.peers.len() as u32);
         self.handshakes = state.peers.iter().map(|(key, peer)| (*key, peer.handshake)).filter(|it| it.1 > 0).collect();
+        let seconds = runtime::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs();
+        self.lapses.read(&state.peers, seconds.cast_signed());
         // A peer's endpoint follows its packets, for example behind NAT. It is set again only if its node says another.
         let config = |(key, peer): (PublicKey, PeerState)| {
             let known = self.peers.rows.get(&key).and_then(|known| known.endpoint);

@@ -108,15 +108,11 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
 }
 
 /// A remote cluster's nodes have only its own addresses: `clustermesh` refuses the others.
-fn allowed<'a>(config: &Config, Peer { node, other_addresses, .. }: &'a Peer) -> impl Iterator<Item = IpNet> + 'a {
+fn allowed<'a>(config: &Config, Peer { node, floating, .. }: &'a Peer) -> impl Iterator<Item = IpNet> + 'a {
     let is_native = config.datapath.native_routing;
     let addresses = node.addresses.iter().filter(move |it| is_native || it.kind != AddressKind::CiliumInternalIp);
     let pods = node.pod_cidrs().filter(move |range| is_native && range.bits() > 0);
-    addresses
-        .map(|address| address.ip)
-        .chain(other_addresses.iter().copied())
-        .map(IpNet::from)
-        .chain(pods.map(crate::net))
+    addresses.map(|address| address.ip).chain(floating.iter().copied()).map(IpNet::from).chain(pods.map(crate::net))
 }
 
 #[cfg(test)]

@@ -97,16 +97,18 @@ fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTr
             None => _ = routes.entry((table, destination)).or_insert(NextHop::Throw),
         }
     };
+    let cover = config.floating_cover();
     for (peer, device) in round.peers.iter().zip(devices) {
         if peer.is_clear() {
             peer.all_addresses().for_each(|address| add(NODES, address.into(), None));
         } else if peer.is_encrypted() {
-            peer.all_addresses().for_each(|address| add(NODES, address.into(), Some(*device)));
+            let floating = peer.floating.iter().copied().filter(|ip| cover.covers(*ip));
+            peer.all_addresses().chain(floating).for_each(|address| add(NODES, address.into(), Some(*device)));
             if peer.limits.sent == Protected::ALL {
                 let theirs = store_ports::exempted_by(&peer.node, &config.datapath.clear_ports);
                 let lacking = clear_ports(config, round).filter(|(_, port)| !theirs.contains(port));
                 for table in lacking.map(|(table, _)| table).chain([HOSTS]) {
-                    let addresses = peer.all_addresses().chain(peer.other_addresses.iter().copied());
+                    let addresses = peer.all_addresses().chain(peer.floating.iter().copied());
                     addresses.for_each(|address| add(table, address.into(), Some(*device)));
                 }
             }

@@ -191,6 +191,7 @@ fn a_range_has_its_number_unless_somebody_lives_there_and_lies_behind_its_node()
         ipv6_underlay: false,
         dual_stack: true,
         tunnels_to: crate::TunnelsTo::Able,
+        floating: Default::default(),
     };
     let claims = crate::node_claims(&node, &own);
     bench.core.handle_node(Vec::new(), claims.clone());
@@ -228,6 +229,7 @@ fn nodes_claim_their_addresses_and_cidrs() {
         ips: Vec::new(),
         dual_stack,
         tunnels_to: crate::TunnelsTo::Able,
+        floating: Default::default(),
     };
     let claims = |name: &str, dual_stack| crate::node_claims(&node, &own(name, dual_stack));
     let mut bench = Bench::new();
@@ -266,10 +268,50 @@ fn the_tunnel_leads_to_a_nodes_own_address_only_if_both_ends_have_that_way() {
             ipv6_underlay: false,
             dual_stack: true,
             tunnels_to,
+            floating: Default::default(),
         };
         let has_tunnel = |node| crate::node_claims(node, &own)[0].1.tunnel_endpoint.is_some();
         assert_eq!([&silent, &able].map(has_tunnel), expected, "{tunnels_to:?}");
     }
+}
+
+#[test]
+fn a_floating_address_is_behind_its_latest_holder_and_keeps_its_identity() {
+    let own = crate::Own {
+        cluster: cluster("east"),
+        name: "a".parse().unwrap(),
+        ips: Vec::new(),
+        ipv6_underlay: false,
+        dual_stack: false,
+        tunnels_to: crate::TunnelsTo::All,
+        floating: model::FloatingCover::AllExcept(vec![prefix("192.0.2.200/32")]),
+    };
+    let holder = |number: u8, source, since| {
+        let mut node = model::Node::new(format!("n{number}").parse().unwrap(), cluster("east"), Default::default());
+        node.source = source;
+        node.addresses =
+            vec![model::NodeAddress { kind: model::AddressKind::InternalIp, ip: [192, 0, 2, number].into() }];
+        node.set_floating_addresses(
+            &[100, 200].map(|last| model::FloatingAddress { ip: [192, 0, 2, last].into(), since }),
+        );
+        crate::floating_claims(&node, &own)
+    };
+    let seen = |bench: &mut Bench| {
+        bench.resolve();
+        let rows = bench.rows.reader().snapshot();
+        assert!(rows.get(&prefix("192.0.2.200/32")).is_none());
+        let row = rows.get(&prefix("192.0.2.100/32")).unwrap();
+        format!("{}@{}", row.identity, row.tunnel_endpoint.unwrap())
+    };
+    let mut bench = Bench::new();
+    for claims in [holder(2, Source::Kvstore, 20), holder(3, Source::Kvstore, 10), holder(4, WEST.0, 30)] {
+        bench.core.handle_floating(&[], claims);
+    }
+    assert_eq!(seen(&mut bench), "2@192.0.2.2");
+    bench.core.handle_cidr(prefix("192.0.0.0/16"), Some(NumericIdentity::new(16_777_217)), &cluster("east"));
+    assert_eq!(seen(&mut bench), "16777217@192.0.2.2");
+    bench.core.handle_floating(&holder(2, Source::Kvstore, 20), Vec::new());
+    assert_eq!(seen(&mut bench), "16777217@192.0.2.3");
 }
 
 fn address(number: u32) -> String {

@@ -29,12 +29,16 @@ pub enum RoutingMode {
 }
 
 impl RoutingOptions {
+    pub fn is_native(&self) -> bool {
+        self.routing_mode == RoutingMode::Native
+    }
+
     pub(crate) fn has_direct_routes(&self) -> bool {
-        self.routing_mode == RoutingMode::Native && self.auto_direct_node_routes
+        self.is_native() && self.auto_direct_node_routes
     }
 
     pub(super) fn apply(&self, config: &mut datapath::Config) {
-        config.native_routing = self.routing_mode == RoutingMode::Native;
+        config.native_routing = self.is_native();
         config.direct_routes = self.has_direct_routes();
         config.egress_gateway = self.enable_egress_gateway;
         if self.mtu != 0 {

@@ -7,7 +7,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::json;
 use socket2::{Domain, Protocol, Socket, Type};
 use testbed::demo::SETTLE;
-use testbed::{Heard, Wiretap, wait_until};
+use testbed::{Heard, Tapped, Wiretap, wait_until};
 
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
@@ -243,15 +243,25 @@ pub(super) fn stores_are_reached_without_a_key(cluster: &mut Cluster) -> Result<
     takes(cluster, 6443, "causeway_wg0").context("an option of the client alone")
 }
 
-/// Regression: the answers from it took WireGuard, and the other node did not accept their source.
-pub(super) fn a_floating_address_answers(cluster: &Cluster) -> Result<()> {
+/// Regression: pods' packets for it left in the clear, and the other node did not accept the source of the answers.
+pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
     const FLOATING: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 113);
-    let Cluster { client, nodes: [node, other], .. } = cluster;
-    other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
-    for from in [client, node] {
-        wait_until(&format!("{} gets an answer", from.netns), SETTLE, || {
-            from.connect((FLOATING, PORT).into())?.echo()
+    let Cluster { client, far, nodes: [node, other], mesh, .. } = cluster;
+    let mut tapped = Tapped::of(&mesh.plan);
+    tapped.nodes.push(FLOATING.into());
+    // It moves, and comes back.
+    for (holder, pod) in [(other, client), (node, far), (other, client)] {
+        holder.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
+        wait_until(&format!("{} gets an answer, and nothing is in the clear", pod.netns), SETTLE * 2, || {
+            let wiretap = Wiretap::at(tapped.clone())?;
+            pod.connect((FLOATING, PORT).into())?.echo()?;
+            let heard = wiretap.stop()?;
+            ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
+            Ok(())
         })?;
+        holder.run(&format!("ip address del {FLOATING}/32 dev eth0"))?;
     }
+    other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
+    wait_until("the other node gets an answer", SETTLE, || node.connect((FLOATING, PORT).into())?.echo())?;
     other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
 }

@@ -171,6 +171,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("mesh-auth-ca-file", "/etc/causeway/pki/ca.crt"),
     ("mesh-auth-cert-file", "/etc/causeway/pki/hubble.crt"),
     ("mesh-auth-key-file", "/etc/causeway/pki/hubble.key"),
+    ("encryption-clear-addresses", "192.0.2.100/32"),
     ("encryption-clear-clusters", "beta"),
     ("encryption-strict-egress-cidr", "10.0.0.0/12"),
     ("ipsec-key-file", "/etc/ipsec/keys"),

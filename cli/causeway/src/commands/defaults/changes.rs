@@ -157,7 +157,8 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         }
         NewDefault::ClearOnlyByOption => {
             "Nodes of this cluster that do not encrypt are cut off, unless --encryption-clear-clusters names it. `causeway encrypt \
-             status` shows those as `clear`"
+             status` shows those as `clear`. Pods reach floating addresses of nodes encrypted and unmasqueraded, unless \
+             --encryption-clear-addresses names them"
         }
         NewDefault::AskedRestrictions => {
             "Services are served only with the type and on the nodes that their annotations name, and source ranges guard external \

@@ -223,9 +223,9 @@ fn without(default: NewDefault, before: &Agent, after: &Agent) -> Option<Loss> {
         NewDefault::HostKeepsToPodRanges => {
             Loss::of_security("A node's own processes reach the pods of an unknown node in the clear")
         }
-        NewDefault::ClearOnlyByOption => {
-            Loss::of_security("Nodes of this cluster that do not encrypt are reached in the clear")
-        }
+        NewDefault::ClearOnlyByOption => Loss::of_security(
+            "Nodes of this cluster that do not encrypt, and floating addresses, are reached in the clear",
+        ),
         NewDefault::AskedRestrictions => Loss::of_security(
             "Services open with all their types and on all nodes, whatever service.cilium.io/type and /node say, and their external IPs \
              to all sources. Ingresses with ingress-nginx's annotations for logins or source ranges open to everybody",

@@ -1,0 +1,98 @@
+//! Finds the node's own [floating addresses](FloatingAddress), and decides which of its peers has each of the others.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
+
+use ipnet::IpNet;
+use model::{AddressKind, FloatingAddress, Node};
+
+use crate::net;
+use crate::peer::Peer;
+
+/// The addresses beside the node's internal ones that its record lacks. `held` are all that it has, each with its device.
+pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
+    let internal: BTreeSet<IpAddr> = own.ips(AddressKind::InternalIp).collect();
+    let place = |(device, ip): &(u32, IpAddr)| (*device, ip.is_ipv4());
+    let cards: BTreeSet<_> = held.iter().filter(|(_, ip)| internal.contains(ip)).map(place).collect();
+    let beside = held.iter().filter(|address| cards.contains(&place(address))).map(|(_, ip)| *ip);
+    beside.filter(|ip| own.addresses.iter().all(|recorded| recorded.ip != *ip)).collect()
+}
+
+/// What to publish after `before`. A new address is later than any other node has it, whatever the clocks say.
+pub(crate) fn dated(
+    held: &BTreeSet<IpAddr>,
+    before: &[FloatingAddress],
+    peers: &[Peer],
+    now_ms: u64,
+) -> Vec<FloatingAddress> {
+    let new = |ip: IpAddr| {
+        let claims = peers.iter().flat_map(|peer| peer.node.floating_addresses()).filter(|claim| claim.ip == ip);
+        FloatingAddress { ip, since: claims.map(|claim| claim.since.saturating_add(1)).fold(now_ms, u64::max) }
+    };
+    let kept = before.iter().copied().filter(|address| held.contains(&address.ip));
+    let added = held.iter().copied().filter(|ip| before.iter().all(|address| address.ip != *ip)).map(new);
+    kept.chain(added).take(FloatingAddress::MOST).collect()
+}
+
+/// Gives each peer those that it holds, except any that would let it speak for this node, another one, or a pod. The ipcache
+/// chooses among several holders in the same way.
+pub(crate) fn admit(peers: &mut [Peer], own: &Node, held: impl Iterator<Item = IpAddr>) {
+    let mut holders = BTreeMap::new();
+    for (at, peer) in peers.iter().enumerate() {
+        for FloatingAddress { ip, since } in peer.node.floating_addresses() {
+            let claim = (peer.node.source, since, at);
+            holders.entry(ip).and_modify(|best| *best = claim.max(*best)).or_insert(claim);
+        }
+    }
+    if holders.is_empty() {
+        return;
+    }
+    let mut known: Vec<IpNet> = held.map(IpNet::from).collect();
+    for node in peers.iter().map(|peer| &*peer.node).chain([own]) {
+        known.extend(node.addresses.iter().map(|address| IpNet::from(address.ip)));
+        known.extend(node.pod_cidrs().map(net));
+    }
+    let mut known = IpNet::aggregate(&known);
+    known.sort();
+    let is_known = |ip: &IpAddr| {
+        let before = &known[..known.partition_point(|range| range.network() <= *ip)];
+        before.last().is_some_and(|range| range.contains(ip))
+    };
+    for (ip, (_, _, at)) in holders.into_iter().filter(|(ip, _)| !is_known(ip)) {
+        peers[at].floating.push(ip);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use super::*;
+    use crate::peer::tests::{config, node};
+
+    fn peer(number: u8, claimed: &str) -> Peer {
+        let config = config(&["--enable-wireguard"]);
+        let mut node = node("east", number, Some("pods"));
+        node.annotations.insert(FloatingAddress::ANNOTATION.to_owned(), claimed.to_owned());
+        Peer::new(&config, &config.own, Arc::new(node), None)
+    }
+
+    #[test]
+    fn a_node_may_send_from_no_address_of_another_node_or_of_a_pod() {
+        let claimed = "192.0.2.1@1,192.0.2.3@1,10.0.3.7@1,198.51.100.1@1,198.51.100.2@1,nonsense";
+        let mut peers = [peer(2, claimed), peer(3, "")];
+        admit(&mut peers, &node("east", 1, None), [[198, 51, 100, 1].into()].into_iter());
+        assert_eq!(peers[0].floating, [IpAddr::from([198, 51, 100, 2])]);
+    }
+
+    #[test]
+    fn the_latest_holder_has_an_address_even_if_its_clock_is_behind() {
+        let ip = IpAddr::from([198, 51, 100, 1]);
+        let mut peers = [peer(2, "198.51.100.1@900"), peer(3, "198.51.100.1@800")];
+        admit(&mut peers, &node("east", 1, None), [].into_iter());
+        assert!(peers[0].floating == [ip] && peers[1].floating.is_empty());
+        let own = dated(&[ip].into(), &[], &peers, 5);
+        assert_eq!(own, [FloatingAddress { ip, since: 901 }]);
+        assert_eq!(dated(&[ip].into(), &own, &peers, 1000), own);
+    }
+}

@@ -1,0 +1,101 @@
+//! What is not encrypted or cut off, as alarms.
+
+use std::net::IpAddr;
+use std::time::{Duration, Instant};
+
+use datapath::encryption::Protected;
+use model::{ClusterName, FloatingAddress};
+use tables::Alarm;
+
+use super::{Method, Reconciler};
+use crate::floating;
+use crate::obstacle::Obstacle;
+use crate::peer::{self, Peer};
+
+/// A node that has not answered after this time is named in an alarm.
+const SILENCE: Duration = Duration::from_secs(20);
+
+impl Reconciler {
+    /// An exception that was for a change would let the next node that loses its option be reached in the clear.
+    fn needless_exception(&self) -> Option<Alarm> {
+        let all_encrypt = |cluster: &&ClusterName| {
+            let mut states = self.states().filter(|(peer, _)| peer.node.cluster == **cluster).peekable();
+            states.peek().is_some() && states.all(|(_, state)| state == "encrypted")
+        };
+        let cluster = self.config.options.encryption_clear_clusters.iter().find(all_encrypt)?;
+        let text = format!(
+            "all nodes of {cluster} encrypt, so take it out of --encryption-clear-clusters; on a host that has joined, that may be in \
+             cluster.yaml"
+        );
+        Some(Alarm::notice("encryption/exception", text))
+    }
+
+    /// Other nodes probably have the same options.
+    fn uncovered_address(&self) -> Option<Alarm> {
+        let options = &self.config.options;
+        let is_meant = |ip: &IpAddr| !options.encryption_clear_addresses.iter().any(|range| range.contains(*ip));
+        let is_published = |ip: &IpAddr| self.floating.iter().any(|address| address.ip == *ip);
+        let first =
+            floating::of_own(&self.own, &self.held).into_iter().filter(is_meant).find(|ip| !is_published(ip))?;
+        let text = format!(
+            "pods' packets for {first} are NOT encrypted, because this node has more than {} addresses that its record lacks: list \
+             those that stay as ExternalIPs of the Node, or allow it by --encryption-clear-addresses",
+            FloatingAddress::MOST
+        );
+        Some(Alarm::notice("encryption/floating-address", text))
+    }
+
+    /// What an operator should know. None of it is a reason to restart the agent.
+    pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
+        let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
+            let first = peers.first()?;
+            let more = if peers.len() > 1 { format!(" and {} more", peers.len() - 1) } else { String::new() };
+            let why = first.obstacle.map(|why| format!(" ({})", why.text())).unwrap_or_default();
+            Some(Alarm::notice(format!("encryption/{name}"), format!("node {}{why}{more}: {text}", first.name())))
+        };
+        let with = |wanted| self.states().filter(move |(_, state)| *state == wanted).map(|(peer, _)| peer);
+        let of_own_cluster = with("clear").filter(|peer| peer.node.cluster == self.own.cluster);
+        let blocked: Vec<&Peer> = with("blocked").collect();
+        let advice = blocked.first().and_then(|peer| peer.obstacle).map(Obstacle::advice).unwrap_or_default();
+        let without_nodes = with("encrypted").filter(|peer| {
+            peer.limits.sent < Protected::ALL && peer::expects_node_encryption(&self.config, &self.own, &peer.node)
+        });
+        let mut notices = vec![
+            notice(
+                "clear-nodes",
+                without_nodes.collect(),
+                "what the nodes themselves send each other is NOT encrypted; turn --encrypt-node on there",
+            ),
+            self.needless_exception(),
+            notice("clear", of_own_cluster.collect(), "packets are NOT encrypted; turn the same encryption on there"),
+            notice("blocked", blocked, &format!("pods there are cut off; {advice}")),
+        ];
+        let usable = self.peers.iter().filter(|peer| peer.obstacle.is_none());
+        notices.extend(match &self.method {
+            Method::Wireguard(it) => {
+                let is_silent = |peer: &&Peer| it.has_lapsed(&peer.node) || it.silent_since(&peer.node).is_some_and(|since| now - since > SILENCE);
+                let silent: Vec<&Peer> = usable.filter(is_silent).collect();
+                let is_clear = silent.iter().any(|peer| peer.is_waiting);
+                let meanwhile = if is_clear { ", so packets are still NOT encrypted" } else { "" };
+                let text = format!(
+                    "no WireGuard handshake{meanwhile}; if the node is up, let UDP 51871 through, or run `causeway doctor`"
+                );
+                [notice("no-handshake", silent, &text), it.notice()]
+            }
+            Method::Ipsec(it) => {
+                let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";
+                [notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
+            }
+        });
+        if self.config.options.encrypt_node && !self.store_ports.left_out.is_empty() {
+            let text = format!(
+                "stores use too many ports, so {:?} are encrypted, and a new key would cut their clusters off: give the API \
+                 servers of the mesh fewer different ports",
+                self.store_ports.left_out
+            );
+            notices.push(Some(Alarm::notice("encryption/store-ports", text)));
+        }
+        notices.push(self.uncovered_address());
+        notices.into_iter().flatten().collect()
+    }
+}
