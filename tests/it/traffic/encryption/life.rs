@@ -77,7 +77,8 @@ fn turn_on(mesh: &mut Mesh, method: &Method) -> Result<()> {
     ensure!(wiretap.stop()?.check_encrypted().is_err(), "the capture does not notice packets in the clear");
     restart_with(mesh, "east-2", &flags)?;
     restart_with(mesh, "west-1", &flags)?;
-    wait_for_states(mesh, &NODES, &["encrypted"; 2])
+    wait_for_states(mesh, &NODES, &["encrypted"; 2])?;
+    shows(mesh, "east-1", "all nodes of east encrypt, so take it out of --encryption-clear-clusters")
 }
 
 /// Cilium's issue 31979 and pull request 44335: an agent that starts disturbs what the last one has set up.

@@ -12,6 +12,7 @@ use testbed::{Heard, Tapped, Wiretap, wait_until};
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
 use super::super::{both_families, packets, underlay};
+use super::life::shows;
 use super::{CONVERGE, dropped, host, restart_with, wait_for_states};
 
 /// `mtu` is what is left for pods.
@@ -240,7 +241,10 @@ pub(super) fn stores_are_reached_without_a_key(cluster: &mut Cluster) -> Result<
 
     restart_with(&mut cluster.mesh, "east-2", &["--node-encryption-clear-ports=2379,9000".to_owned()])?;
     takes(cluster, 9000, "causeway_wg0").context("an option of the server alone")?;
-    takes(cluster, 6443, "causeway_wg0").context("an option of the client alone")
+    takes(cluster, 6443, "causeway_wg0").context("an option of the client alone")?;
+
+    restart_with(&mut cluster.mesh, "east-2", &["--node-encryption-opt-out-labels=!none".to_owned()])?;
+    shows(&cluster.mesh, "east-1", "node east/east-2: what the nodes themselves send each other is NOT encrypted")
 }
 
 /// Regression: pods' packets for it left in the clear, and the other node did not accept the source of the answers.
@@ -263,5 +267,10 @@ pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
     }
     other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
     wait_until("the other node gets an answer", SETTLE, || node.connect((FLOATING, PORT).into())?.echo())?;
+    let further =
+        |verb: &str| other.run(&format!("for n in $(seq 32); do ip address {verb} 198.51.100.$n/32 dev eth0; done"));
+    further("add")?;
+    shows(mesh, "east-2", "are NOT encrypted, because this node has more than 32 addresses")?;
+    further("del")?;
     other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
 }
