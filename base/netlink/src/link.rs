@@ -60,6 +60,8 @@ pub struct Link {
     pub master: Option<u32>,
     /// The other end of a veth, by its index in its own namespace.
     pub peer: Option<u32>,
+    /// The device that a macvlan or an ipvlan sends through.
+    pub card: Option<u32>,
     /// Its alias, as `ip link` shows it.
     pub alias: Option<String>,
     /// The largest packets that it is given, and the most that it could take. 0 where the kernel does not tell.
@@ -374,6 +376,7 @@ pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
         arp: !flags.contains(LinkFlags::Noarp),
         master: None,
         peer: None,
+        card: None,
         alias: None,
         gso_max_size: BigTcp::default(),
         tso_max_size: 0,
@@ -396,6 +399,8 @@ pub(crate) fn as_link(message: RouteNetlinkMessage) -> Option<Link> {
     }
     if link.is_pair() {
         link.peer = lower;
+    } else if matches!(&link.kind, LinkKind::Other(kind) if kind == "macvlan" || kind == "ipvlan") {
+        link.card = lower;
     }
     Some(link)
 }

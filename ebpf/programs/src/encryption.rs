@@ -202,13 +202,11 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if !is_closed {
         return CONTINUE;
     }
-    // A node that is not known, or its pod, would get the packet by the default route.
+    // A node that is not known, or its pod, would get the packet by the default route. So would one that has taken an address
+    // from this node while the agent is down.
     let remote = ipcache::resolve::<F>(&headers.destination);
-    if remote.tunnel == 0 && is_world(remote.identity) && stranger().sent != Protected::NOTHING {
-        DROP
-    } else {
-        CONTINUE
-    }
+    let is_unknown = remote.tunnel == 0 && (is_world(remote.identity) || remote.identity == reserved::HOST);
+    if is_unknown && stranger().sent != Protected::NOTHING { DROP } else { CONTINUE }
 }
 
 /// Whether a packet's sender reaches only known nodes in the ranges of pods. A range that is too wide must cut the node off neither

@@ -9,7 +9,7 @@ use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
 use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Protected};
-use model::Prefix;
+use model::{FloatingAddress, FloatingCover, Prefix};
 
 use crate::peer::{Limits, Peer};
 
@@ -26,6 +26,13 @@ pub(crate) struct Guard {
     raised: BTreeMap<IpAddr, Instant>,
     /// When each range last had a node that is not reached in the clear.
     ranges: BTreeMap<EncryptedRange, Instant>,
+}
+
+/// Which addresses of nodes stay closed when no record has them.
+pub(crate) struct Closed<'a> {
+    pub(crate) is_strict: bool,
+    pub(crate) cover: FloatingCover,
+    pub(crate) own_floating: &'a [FloatingAddress],
 }
 
 /// What holds for an address now; `None` for a new one.
@@ -79,26 +86,34 @@ impl Guard {
     }
 
     /// The ranges of nodes in which pods reach only known nodes. Only in strict mode their own addresses count, because a host outside
-    /// the mesh may get such a one next.
+    /// the mesh may get such a one next. A floating address counts while no record has it, also one of this node.
     pub(crate) fn ranges(
         &mut self,
         peers: &[Peer],
-        is_strict: bool,
+        closed: &Closed<'_>,
         now: Instant,
     ) -> impl Iterator<Item = EncryptedRange> + '_ {
+        let of_node = |ip| EncryptedRange { list: EncryptedList::Nodes, range: Prefix::host(ip) };
+        let floating = peers.iter().flat_map(|peer| peer.floating.iter().copied());
+        let floating = floating.chain(closed.own_floating.iter().map(|address| address.ip));
+        self.ranges.extend(floating.filter(|ip| closed.cover.covers(*ip)).map(|ip| (of_node(ip), now)));
         for peer in peers {
             let of_pods = peer.node.pod_cidrs().filter(|range| range.bits() > 0);
             let of_pods = of_pods.map(|range| EncryptedRange { list: EncryptedList::Pods, range });
-            let own = peer.addresses().map(|ip| EncryptedRange { list: EncryptedList::Nodes, range: Prefix::host(ip) });
-            for range in of_pods.chain(own) {
-                if peer.is_clear() {
-                    self.ranges.remove(&range)
+            for row in of_pods.chain(peer.all_addresses().map(of_node)) {
+                if peer.is_clear() || (row.list == EncryptedList::Nodes && !closed.is_strict) {
+                    self.ranges.remove(&row)
                 } else {
-                    self.ranges.insert(range, now)
+                    self.ranges.insert(row, now)
                 };
             }
         }
-        self.ranges.retain(|row, seen| now - *seen < RANGES_STAY && (is_strict || row.list == EncryptedList::Pods));
+        let counts = |row: &EncryptedRange| match closed.cover {
+            _ if row.list == EncryptedList::Pods => true,
+            FloatingCover::None => closed.is_strict,
+            FloatingCover::AllExcept(_) => closed.cover.covers(row.range.addr()),
+        };
+        self.ranges.retain(|row, seen| now - *seen < RANGES_STAY && counts(row));
         self.ranges.keys().copied()
     }
 }

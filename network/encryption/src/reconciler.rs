@@ -16,7 +16,7 @@ use netlink::Netlink;
 use statedb::Snapshot;
 use tables::NodeRow;
 
-use crate::guard::{self, Guard};
+use crate::guard::{self, Closed, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
@@ -151,7 +151,12 @@ impl Reconciler {
         let given = &self.config.options.encryption_strict_egress_cidr;
         let fixed = if given.is_empty() { &self.config.pools } else { given };
         let fixed = fixed.iter().map(|range| EncryptedRange { list: EncryptedList::Pods, range: *range });
-        let of_peers = self.guard.ranges(&self.peers, self.config.options.enable_encryption_strict_mode_egress, now);
+        let closed = Closed {
+            is_strict: self.config.options.enable_encryption_strict_mode_egress,
+            cover: self.config.floating_cover(),
+            own_floating: &self.floating,
+        };
+        let of_peers = self.guard.ranges(&self.peers, &closed, now);
         let ranges: BTreeMap<_, _> = of_peers.chain(fixed).map(|range| (range, ())).collect();
         let steps = self.ranges.steps(&ranges, is_complete);
         self.maps.change_ranges(&Vec::from_iter(steps.put.into_iter().map(|(range, ())| range)), &steps.delete)?;
@@ -294,8 +299,12 @@ impl Reconciler {
     }
 }
 
-/// Without those of the link, of which each pod's device has one.
+/// Without those of the link, of which each pod's device has one. A macvlan counts as its card: keepalived can put its addresses there.
 fn held_addresses() -> Result<Vec<(u32, IpAddr)>> {
-    let addresses = Netlink::open()?.addresses(None)?.into_iter().map(|(device, net)| (device, net.addr()));
+    let mut netlink = Netlink::open()?;
+    let cards: BTreeMap<u32, u32> =
+        netlink.links()?.into_iter().filter_map(|link| Some((link.index, link.card?))).collect();
+    let card = |device| cards.get(&device).copied().unwrap_or(device);
+    let addresses = netlink.addresses(None)?.into_iter().map(|(device, net)| (card(device), net.addr()));
     Ok(addresses.filter(|(_, ip)| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())).collect())
 }

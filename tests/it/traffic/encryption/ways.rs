@@ -14,6 +14,7 @@ use super::super::peer::PORT;
 use super::super::{both_families, packets, underlay};
 use super::life::shows;
 use super::{CONVERGE, dropped, host, restart_with, wait_for_states};
+use crate::traffic::drops::Reason;
 
 /// `mtu` is what is left for pods.
 pub(super) fn all_encrypted(cluster: &Cluster, mtu: usize) -> Result<()> {
@@ -253,9 +254,10 @@ pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
     let Cluster { client, far, nodes: [node, other], mesh, .. } = cluster;
     let mut tapped = Tapped::of(&mesh.plan);
     tapped.nodes.push(FLOATING.into());
-    // It moves, and comes back.
-    for (holder, pod) in [(other, client), (node, far), (other, client)] {
-        holder.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
+    other.run("ip link add vrrp link eth0 up type macvlan")?;
+    // It moves, and comes back as with keepalived's `use_vmac`.
+    for (holder, device, pod) in [(other, "eth0", client), (node, "eth0", far), (other, "vrrp", client)] {
+        holder.run(&format!("ip address add {FLOATING}/32 dev {device}"))?;
         wait_until(&format!("{} gets an answer, and nothing is in the clear", pod.netns), SETTLE * 2, || {
             let wiretap = Wiretap::at(tapped.clone())?;
             pod.connect((FLOATING, PORT).into())?.echo()?;
@@ -263,8 +265,15 @@ pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
             ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
             Ok(())
         })?;
-        holder.run(&format!("ip address del {FLOATING}/32 dev eth0"))?;
+        holder.run(&format!("ip address del {FLOATING}/32 dev {device}"))?;
     }
+    other.run("ip link del vrrp")?;
+    wait_until("no record has the address", SETTLE, || {
+        let rows = cluster.causeway("statedb show ipcache")?;
+        ensure!(!rows.contains(&FLOATING.to_string()), "{rows}");
+        Ok(())
+    })?;
+    client.is_dropped((FLOATING, PORT).into(), Reason::Unencrypted).context("between two holders")?;
     other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
     wait_until("the other node gets an answer", SETTLE, || node.connect((FLOATING, PORT).into())?.echo())?;
     let further =
