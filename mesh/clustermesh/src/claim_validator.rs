@@ -16,7 +16,7 @@ mod tests;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ClusterName, EndpointSlice, GlobalService, IpEntry, Node, Prefix, ServiceName};
+use model::{AddressKind, ClusterName, EndpointSlice, GlobalService, IpEntry, Node, Prefix, ServiceName};
 use parking_lot::Mutex;
 use reflector::{AddressError, Admitted, ClaimError, ClaimValidator, ClaimsVersion, LeftOut};
 use statedb::Reader;
@@ -76,6 +76,19 @@ impl RemoteClaimValidator {
             ([], Trust::Pinned) => Err(AddressError::NothingPinned { prefix, cluster: cluster.clone() }),
             (pins, _) if pins.iter().any(|pin| pin.covers(prefix)) => Ok(()),
             _ => Err(AddressError::OutsidePinned { prefix, cluster: cluster.clone() }),
+        }
+    }
+
+    /// Private addresses are used again at other sites, so it must be pinned, or in a network that leads to its node anyway.
+    fn may_float(&self, claims: &Claims, node: &Node, ip: IpAddr) -> Result<(), AddressError> {
+        self.may_have(claims, ip.into())?;
+        let networks = node
+            .ips(AddressKind::InternalIp)
+            .filter_map(|own| Prefix::try_new(own, if own.is_ipv4() { 24 } else { 64 }).ok());
+        let mut ranges = networks.chain(claims.pinned(&self.cluster).iter().copied());
+        match ranges.any(|range| range.contains(ip)) {
+            true => Ok(()),
+            false => Err(AddressError::FloatsElsewhere { prefix: ip.into(), cluster: self.cluster.clone() }),
         }
     }
 
@@ -139,7 +152,7 @@ impl ClaimValidator for RemoteClaimValidator {
     fn floating(&self, node: &mut Arc<Node>) -> Option<ClaimError> {
         let claims = self.registry.claims();
         let refusal =
-            |ip: IpAddr| self.may_have(&claims, ip.into()).err().map(|why| ClaimError::NodeAddress { ip, why });
+            |ip: IpAddr| self.may_float(&claims, node, ip).err().map(|why| ClaimError::NodeAddress { ip, why });
         let first = node.floating_addresses().find_map(|address| refusal(address.ip))?;
         let kept: Vec<_> = node.floating_addresses().filter(|address| refusal(address.ip).is_none()).collect();
         Arc::make_mut(node).set_floating_addresses(&kept);

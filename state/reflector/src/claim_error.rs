@@ -133,6 +133,16 @@ pub enum AddressError {
         /// The cluster that claims it.
         cluster: ClusterName,
     },
+    /// A floating address that may as well be of a host beside us.
+    #[error(
+        "{prefix} floats outside its node's network, so it counts as a host outside the mesh: if it is meant for other clusters, pin it to {cluster}"
+    )]
+    FloatsElsewhere {
+        /// What is claimed.
+        prefix: Prefix,
+        /// The cluster that claims it.
+        cluster: ClusterName,
+    },
     /// The cluster's nodes declare pod ranges, and this is in none of them.
     #[error("{prefix} is outside the CIDRs of {cluster}'s nodes")]
     OutsideNodes {

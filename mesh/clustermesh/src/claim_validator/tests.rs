@@ -99,7 +99,8 @@ fn nodes_claim_no_range_of_others() {
 #[test]
 fn a_node_loses_the_floating_addresses_of_others() {
     let (_writer, validator) = bench();
-    let floating = ["10.1.1.9", "198.51.100.1"].map(|ip| model::FloatingAddress { ip: ip.parse().unwrap(), since: 1 });
+    let floating = ["10.1.1.9", "192.0.2.100", "198.51.100.1"]
+        .map(|ip| model::FloatingAddress { ip: ip.parse().unwrap(), since: 1 });
     let mut node = node("evil", "v2", "192.0.2.4", "10.3.2.0/24").node;
     Arc::make_mut(&mut node).set_floating_addresses(&floating);
     assert!(validator.floating(&mut node).unwrap().to_string().contains("belongs to 10.1.1.0/24 of east/e1"));
