@@ -77,7 +77,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                 "cluster {} runs already: to encrypt, add `enable-wireguard: true` to {} on each host and restart its agent, \
                  as docs/encryption.md says",
                 member.own.name,
-                layout.cluster().display()
+                layout.process("agent").display()
             );
             ensure!(
                 member.is_first,

@@ -14,6 +14,7 @@ const CLEAR_PORTS: &str = "node-encryption-clear-ports";
 const USUAL_CLEAR_PORTS: &str = "2379,2380,2381,6443,12379,12380";
 const PROTOCOL: &str = "tunnel-protocol";
 const PORT: &str = "tunnel-port";
+const AUTHENTICATION: &str = "mesh-auth-mutual-enabled";
 
 /// Each with its default.
 const OF_ENCRYPTION: [(&str, &str); 10] = [
@@ -28,7 +29,7 @@ const OF_ENCRYPTION: [(&str, &str); 10] = [
     ("encryption-clear-addresses", ""),
     (CLEAR_CLUSTERS, ""),
 ];
-const OF_TUNNEL: [(&str, &str); 2] = [(PROTOCOL, "vxlan"), (PORT, "0")];
+const OTHERS: [(&str, &str); 3] = [(PROTOCOL, "vxlan"), (PORT, "0"), (AUTHENTICATION, "false")];
 
 const MAX_TEXT: usize = 16 << 10;
 
@@ -50,7 +51,7 @@ impl ClusterOptions {
             let value = words.join(",");
             (value != default && is_plain(&value)).then_some((name, value))
         };
-        let mut options = Self(OF_ENCRYPTION.into_iter().chain(OF_TUNNEL).filter_map(given).collect());
+        let mut options = Self(OF_ENCRYPTION.into_iter().chain(OTHERS).filter_map(given).collect());
         if options.get(PORT) == Some(options.usual_port()) {
             options.0.remove(PORT);
         }
@@ -72,6 +73,10 @@ impl ClusterOptions {
 
     pub fn has_ipsec(&self) -> bool {
         self.get(IPSEC) == Some("true")
+    }
+
+    pub fn has_mutual_authentication(&self) -> bool {
+        self.get(AUTHENTICATION) == Some("true")
     }
 
     pub fn clear_ports(&self) -> impl Iterator<Item = u16> {
@@ -228,6 +233,7 @@ mod tests {
     fn defaults_and_other_options_are_left_out() {
         assert_eq!(options("enable-ipsec=false tunnel-port=8472 mtu=9000").to_string(), "");
         assert_eq!(options("tunnel-protocol=geneve tunnel-port=6081").to_string(), "tunnel-protocol=geneve");
+        assert!(options("mesh-auth-mutual-enabled=true").has_mutual_authentication());
         assert_eq!("tunnel-port=1\"x".parse::<ClusterOptions>(), Err(InvalidClusterOptions));
     }
 

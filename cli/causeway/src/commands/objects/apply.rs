@@ -44,7 +44,11 @@ pub(crate) struct Args {
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let files = files::read(&args.filename, args.namespace.as_deref())?;
     let store = args.store.open().await?;
-    let options = ParseOptions { policy: args.policy, ..ParseOptions::new(store.cluster.as_str()) };
+    let mut policy = args.policy;
+    // Only a remark depends on it, so a user who may not read it can still apply.
+    policy.mesh_auth_mutual_enabled |=
+        store.cluster_options().await.is_ok_and(|shared| shared.has_mutual_authentication());
+    let options = ParseOptions { policy, ..ParseOptions::new(store.cluster.as_str()) };
     let objects = valid_objects(&files, &options)?;
     let (same, mut changed): (Vec<_>, Vec<_>) =
         objects.iter().partition(|(name, object)| store.objects.get(*name) == Some(object));

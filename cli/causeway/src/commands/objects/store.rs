@@ -139,6 +139,11 @@ impl Store {
         Ok(behind)
     }
 
+    /// What all nodes last had in common.
+    pub(super) async fn cluster_options(&self) -> Result<model::ClusterOptions> {
+        bootstrap::cluster_options(&*self.client, &self.cluster, &BTreeMap::new()).await
+    }
+
     /// Removes the keys of objects that were deleted long ago, unless somebody has applied them meanwhile.
     pub(super) async fn forget_old_deletes(&self) -> Result<()> {
         let is_old = |at| now().saturating_sub(at) > REMEMBERED_SECS;
