@@ -203,10 +203,10 @@ fn a_tenant_that_fills_a_port_loses_its_own_routes() {
 #[test]
 fn a_route_without_host_names_pushes_out_no_older_one() {
     let header = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": {"set": [{"name": "a", "value": "x".repeat(4000)}]}}]);
-    let matches = Vec::from_iter((0..8).map(|it| json!({"path": {"value": format!("/{it}")}})));
+    let matches = Vec::from_iter((0..2).map(|it| json!({"path": {"value": format!("/{it}")}})));
     let own = |it| json!({"hostnames": [format!("h{it}.shop.example")], "rules": [{"matches": [{"path": {"value": "/own"}}]}]});
     let mut values = objects_of("http");
-    values.extend((0..100).map(|it| route("older", &format!("r{it}"), own(it))));
+    values.extend((0..300).map(|it| route("older", &format!("r{it}"), own(it))));
     values.push(route("younger", "wide", json!({"rules": [{"filters": header, "matches": matches}]})));
     let plan = plan_of(&values, &options(|_| {})).0;
     let losers = plan.statuses.iter().filter(|it| it.value.to_string().contains("NoRoom"));

@@ -143,6 +143,7 @@ pub(crate) fn and_rules_of_a_namespace_are_limited(cluster: &Cluster) -> Result<
     let large = allow_at(PORT + 1, &json!({"rules": {"http": rules}}));
     let policy = Policy::new(cluster, &[spec("app=near", "ingress", &[small, large])])?;
     cluster.shows("statedb show alarms", "the pods in demo need more than 128 MiB of Envoy")?;
+    cluster.shows("statedb show alarms", "combinations of peer and port allow nothing")?;
     gets(client, near.at(false, PORT), "GET /small", "near")?;
     drop(policy);
 
