@@ -37,9 +37,10 @@ fn entry(word: &str) -> (&str, Bound) {
 ///
 /// # Errors
 /// The first field that is not allowed in a namespace. Its path begins with the index of the resource.
-pub fn check_allowed(resources: &mut [Value]) -> Result<(), Invalid> {
-    for (index, resource) in resources.iter_mut().enumerate() {
-        walk(resource, &mut |message, _, fields| check_fields(message, fields))
+pub fn check_allowed(resources: &[Value]) -> Result<(), Invalid> {
+    for (index, resource) in resources.iter().enumerate() {
+        // A walk that fails leaves its value damaged, and older defaults serve it all the same.
+        walk(&mut resource.clone(), &mut |message, _, fields| check_fields(message, fields))
             .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
     }
     Ok(())
@@ -92,7 +93,7 @@ mod tests {
             ("outlier_detection", json!({"interval": "0.001s"}), "interval must be at least 1s"),
             ("preconnect_policy", json!({}), "preconnect_policy is allowed only in a CiliumClusterwideEnvoyConfig"),
         ] {
-            let checked = check_allowed(&mut [json!({"@type": Kind::Cluster.url(), "name": "a", field: value})]);
+            let checked = check_allowed(&[json!({"@type": Kind::Cluster.url(), "name": "a", field: value})]);
             let rule = checked.err().map(|invalid| invalid.rule).unwrap_or_default();
             assert!(rule.starts_with(refusal) && rule.is_empty() == refusal.is_empty(), "{field}: {rule}");
         }

@@ -66,6 +66,11 @@ pub fn backends_of(cluster: &Fields, namespace: &str) -> Result<(ServiceName, Op
     service.map(|service| (service, port)).ok_or_else(|| format!("{text:?} names no Service: {advice}"))
 }
 
+/// The port of a listener that has an address of its own.
+pub fn host_port(resource: &Value) -> Option<u16> {
+    crate::allowed::number(&resource["address"]["socket_address"]["port_value"]).map(|port| port as u16)
+}
+
 /// The Secret of Kubernetes that a name of SDS means.
 ///
 /// # Errors
