@@ -35,6 +35,8 @@ struct Session {
     responses: u64,
     /// Why it has refused the wanted version.
     refused: BTreeMap<Key, String>,
+    /// Whether the listeners that it has refused for their ports are to be sent again.
+    retries: bool,
 }
 
 impl Delta {
@@ -68,11 +70,15 @@ impl Delta {
         let (Some(kind), session) = (Kind::of_url(&request.type_url), &mut self.session) else { return };
         session.asked.entry(kind).or_default();
         if let Some((key, version)) = session.unanswered.remove(&request.nonce)
-            && let Some(refusal) = request.refusal
             && self.wanted.get(&key).is_some_and(|wanted| wanted.version == version)
         {
-            session.refused.insert(key.clone(), refusal.message);
-            session.unsent.insert(key);
+            match request.refusal {
+                Some(refusal) => {
+                    session.refused.insert(key.clone(), refusal.message);
+                    session.unsent.insert(key);
+                }
+                None => drop(session.refused.remove(&key)),
+            }
         }
         for key in request.unsubscribe.into_iter().map(|name| Key(kind, name)) {
             session.subscribed.remove(&key);
@@ -91,7 +97,8 @@ impl Delta {
 
     /// What to send now.
     pub(crate) fn responses(&mut self) -> Vec<DeltaResponse> {
-        let (mut responses, mut last) = (Vec::new(), Vec::new());
+        // A listener that goes may have the port of one that comes.
+        let (mut first, mut responses, mut last) = (Vec::new(), Vec::new(), Vec::new());
         // No route leads to a cluster before it has its backends, and no cluster goes before the routes to it.
         let is_awaited = |key: &Key| {
             key.0 == Kind::Endpoints
@@ -124,8 +131,22 @@ impl Delta {
                 None => (key.0 == Kind::Routes).then(|| closed_routes(&key.1)),
             };
             if session.has.get(&key) != resource.as_ref().map(|resource| &resource.version) {
-                if goes { &mut last } else { &mut responses }.push(self.session.send(key, resource));
+                let frees_port = key.0 == Kind::Listener && !self.wanted.contains_key(&key);
+                self.session.retries |= frees_port;
+                let queue = if frees_port {
+                    &mut first
+                } else if goes {
+                    &mut last
+                } else {
+                    &mut responses
+                };
+                queue.push(self.session.send(key, resource));
             }
+        }
+        responses.splice(..0, first);
+        if std::mem::take(&mut self.session.retries) {
+            let again: Vec<_> = self.session.without_port().filter_map(|key| self.wanted.get(key)).cloned().collect();
+            responses.extend(again.into_iter().map(|listener| self.session.send(listener.key.clone(), Some(listener))));
         }
         responses.append(&mut last);
         for (kind, is_answered) in &mut self.session.asked {
@@ -147,6 +168,16 @@ impl Delta {
             && session.unsent.iter().all(|key| key.0 == Kind::Secret || session.is_orphan(key))
     }
 
+    /// Whether Envoy has refused a listener because its port was in use.
+    pub(crate) fn lacks_ports(&self) -> bool {
+        self.session.without_port().next().is_some()
+    }
+
+    /// They count as refused until Envoy has taken them.
+    pub(crate) fn retry_listeners(&mut self) {
+        self.session.retries = true;
+    }
+
     pub(crate) fn wanted(&self, key: &Key) -> Option<&Resource> {
         self.wanted.get(key)
     }
@@ -157,6 +188,11 @@ impl Delta {
 }
 
 impl Session {
+    fn without_port(&self) -> impl Iterator<Item = &Key> {
+        let is_in_use = |why: &str| why.contains("duplicate address") || why.contains("Address already in use");
+        self.refused.iter().filter(move |(key, why)| key.0 == Kind::Listener && is_in_use(why)).map(|(key, _)| key)
+    }
+
     /// The names of routes begin with that of their listener, and those of endpoints with that of their cluster.
     fn is_orphan(&self, key: &Key) -> bool {
         let parent = if key.0 == Kind::Endpoints { Kind::Cluster } else { Kind::Listener };
@@ -240,6 +276,28 @@ mod tests {
         assert_eq!(sent(&delta.responses()), ["config/new"]);
         delta.handle(subscribe(Kind::Endpoints, "config/new/1"));
         assert_eq!(sent(&delta.responses()), ["config/new/1", "config/routes", "-config/old"]);
+    }
+
+    #[test]
+    fn a_listener_gets_the_port_that_another_gives_up() {
+        let mut delta = Delta::default();
+        let listener = |name| Resource::new(Kind::Listener, name, json!({}));
+        delta.complete();
+        delta.handle(ask(Kind::Listener));
+        delta.upsert(listener("config/z"));
+        delta.responses();
+        delta.upsert(listener("config/a"));
+        let nonce = delta.responses().remove(0).nonce;
+        let refusal = Some(pb::Refusal { message: "'config/a' has duplicate address '0.0.0.0:80'".to_owned() });
+        delta.handle(DeltaRequest { nonce, refusal, ..ask(Kind::Listener) });
+        assert!(delta.responses().is_empty() && delta.lacks_ports());
+
+        delta.delete(&listener("config/z").key);
+        delta.upsert(listener("config/b"));
+        let mut responses = delta.responses();
+        assert_eq!(sent(&responses), ["-config/z", "config/b", "config/a"]);
+        delta.handle(DeltaRequest { nonce: responses.remove(2).nonce, ..ask(Kind::Listener) });
+        assert!(delta.refusals().is_empty());
     }
 
     #[test]
