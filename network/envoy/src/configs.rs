@@ -54,6 +54,10 @@ impl Ports {
         self.by_name.get(&name(config, listener)).copied()
     }
 
+    pub(crate) fn has(&self, port: u16) -> bool {
+        self.by_name.values().any(|first| (*first..=first + 1).contains(&port))
+    }
+
     /// Gives ports to the listeners that Services lead to, and takes those of all others.
     pub(crate) fn assign(&mut self, configs: &Configs) {
         let all = configs
@@ -161,7 +165,7 @@ mod tests {
                 resources,
                 tenant: namespace.into(),
                 memory: 0,
-                listens_on_host: false,
+                host_ports: Vec::new(),
                 listeners,
                 backends,
                 secrets,

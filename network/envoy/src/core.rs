@@ -1,5 +1,7 @@
 //! Keeps the resources of each listener for policy and of each CiliumEnvoyConfig, and says what is wrong with them.
 
+mod references;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::time::{Duration, Instant};
@@ -8,10 +10,10 @@ use model::{EnvoyConfigName, SecretName, ServiceName};
 use statedb::{Change, RowRef, Snapshot};
 use tables::{Alarm, EnvoyBackends, NamespaceLimit, PolicyListener, Secret};
 
+use self::references::References;
 use crate::assignment::Assignment;
 use crate::configs::{Configs, Ports};
 use crate::delta::Delta;
-use crate::namespace_limit;
 use crate::pb::DeltaResponse;
 use crate::resource::{Key, Kind};
 use crate::translate::{Settings, Translation, named_listener};
@@ -19,6 +21,7 @@ use crate::unusable::Unusable;
 
 /// A listener outlives its rows by this much, because the kernel loses them a moment after the table.
 const LINGER: Duration = Duration::from_secs(2);
+const RETRY: Duration = Duration::from_secs(5);
 
 pub(crate) struct Core {
     pub(crate) delta: Delta,
@@ -34,8 +37,11 @@ pub(crate) struct Core {
     /// Ports without a row, and when their resources go.
     lingering: BTreeMap<u16, Instant>,
     unusable: Unusable,
-    /// Ports whose rules name a listener for whose copy its namespace has no room.
-    without_copy: BTreeSet<u16>,
+    references: References,
+    /// When listeners whose ports were in use are sent again.
+    retry_at: Option<Instant>,
+    /// The objects that ask for a port of the host which Envoy uses for others, with that port.
+    at_taken_ports: BTreeMap<EnvoyConfigName, u16>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
@@ -54,8 +60,20 @@ struct Served {
 
 impl Core {
     pub(crate) fn new(settings: Settings) -> Self {
-        let (delta, rows, served, stale, unassigned, lingering, unusable, without_copy) = Default::default();
-        Self { delta, settings, rows, configs: None, served, stale, unassigned, lingering, unusable, without_copy }
+        Self {
+            delta: Delta::default(),
+            settings,
+            rows: BTreeMap::new(),
+            configs: None,
+            served: BTreeMap::new(),
+            stale: BTreeSet::new(),
+            unassigned: BTreeSet::new(),
+            lingering: BTreeMap::new(),
+            unusable: Unusable::default(),
+            references: References::default(),
+            retry_at: None,
+            at_taken_ports: BTreeMap::new(),
+        }
     }
 
     pub(crate) fn namespace_limit(&self) -> NamespaceLimit {
@@ -123,9 +141,28 @@ impl Core {
             self.stale.extend(users.map(|(owner, _)| owner.clone()));
         }
         if !self.stale.is_empty() {
-            self.limit_copies();
+            self.find_taken_ports(ports);
         }
-        let none = Configs::default();
+        self.translate_stale(secrets, ports);
+        self.stale.extend(self.references.with_room(self.settings.namespace_limit));
+        self.translate_stale(secrets, ports);
+        self.unusable.retain(|key| self.served.values().any(|served| served.refused.contains(key)));
+    }
+
+    /// Envoy would refuse whichever of the two listeners comes second, and after its restart that may be the other.
+    fn find_taken_ports(&mut self, ports: Option<&Ports>) {
+        let is_taken = |port: &&u16| self.rows.contains_key(port) || ports.is_some_and(|ports| ports.has(**port));
+        let all = self.configs.iter().flat_map(|configs| configs.by_name.values());
+        let found = all.filter_map(|config| Some((config.name.clone(), *config.host_ports.iter().find(is_taken)?)));
+        let found: BTreeMap<_, _> = found.collect();
+        let before = std::mem::replace(&mut self.at_taken_ports, found);
+        let all = before.keys().chain(self.at_taken_ports.keys());
+        let changed = all.filter(|name| before.get(name) != self.at_taken_ports.get(name));
+        self.stale.extend(changed.cloned().map(Owner::Config));
+    }
+
+    fn translate_stale(&mut self, secrets: &Snapshot<Secret>, ports: Option<&Ports>) {
+        let (none, limit) = (Configs::default(), self.settings.namespace_limit);
         for owner in std::mem::take(&mut self.stale) {
             let row = if let Owner::Policy(port) = &owner { self.rows.get(port) } else { None };
             if (self.configs.is_none() && row.is_some_and(|row| named_listener(row).is_some()))
@@ -134,27 +171,33 @@ impl Core {
                 self.stale.insert(owner);
                 continue;
             }
-            let (mut made, configs) =
-                (Translation::new(secrets, &self.settings, &self.unusable), self.configs.as_ref().unwrap_or(&none));
-            let has_room = |row: &&RowRef<PolicyListener>| {
-                !self.namespace_limit().is_enforced || !self.without_copy.contains(&row.port)
-            };
-            row.into_iter().filter(has_room).for_each(|row| made.add_listener(row, configs));
-            if let Owner::Config(name) = &owner
-                && let Some(config) = configs.by_name.get(name)
-            {
-                made.add_config(config, &configs.ips, |listener| ports?.get(name, listener));
+            let configs = self.configs.as_ref().unwrap_or(&none);
+            let config = if let Owner::Config(name) = &owner { configs.by_name.get(name) } else { None };
+            let mut made = Translation::new(secrets, &self.settings, &self.unusable);
+            row.into_iter().for_each(|row| made.add_listener(row, configs));
+            match config.map(|config| (config, self.at_taken_ports.get(&config.name))) {
+                Some((config, None)) => {
+                    made.add_config(config, &configs.ips, |listener| ports?.get(&config.name, listener))
+                }
+                Some((_, Some(port))) => {
+                    made.problems.push(format!(
+                        "it is not served, because Envoy uses the port {port} for others: choose one below 10000"
+                    ));
+                }
+                None => {}
+            }
+            let tenant = config.map(|config| &config.tenant).filter(|tenant| !tenant.is_empty());
+            let namespace = row.and_then(|row| row.namespace.as_ref()).or(tenant);
+            if !self.references.take(&owner, namespace, made.referenced_bytes, limit) && limit.is_enforced {
+                made.resources.clear();
+                made.assignments.clear();
             }
             let Translation { resources, assignments, refused, mut problems, .. } = made;
             let of_backends = assignments.iter().map(|it| Key(Kind::Endpoints, it.name.clone()));
             let keys: BTreeSet<Key> =
                 resources.iter().map(|resource| resource.key.clone()).chain(of_backends).collect();
-            self.served
-                .remove(&owner)
-                .unwrap_or_default()
-                .keys
-                .difference(&keys)
-                .for_each(|key| self.delta.delete(key));
+            let before = self.served.remove(&owner).unwrap_or_default();
+            before.keys.difference(&keys).for_each(|key| self.delta.delete(key));
             resources.into_iter().for_each(|resource| self.delta.upsert(resource));
             problems.dedup();
             self.unassigned.remove(&owner);
@@ -163,21 +206,6 @@ impl Core {
                 self.served.insert(owner, Served { keys, assignments, refused, problems });
             }
         }
-        self.unusable.retain(|key| self.served.values().any(|served| served.refused.contains(key)));
-    }
-
-    /// Each set of rules that names a listener gets a copy of its object. Those that have theirs go first.
-    fn limit_copies(&mut self) {
-        let Some(configs) = &self.configs else { return };
-        let copies = self
-            .rows
-            .values()
-            .filter_map(|row| Some((row.port, &**configs.by_name.get(&named_listener(row)?.config)?)));
-        let mut in_order: Vec<_> = copies.collect();
-        in_order.sort_by_key(|(port, _)| !self.served.contains_key(&Owner::Policy(*port)));
-        let beyond = BTreeSet::from_iter(namespace_limit::beyond(self.namespace_limit(), in_order));
-        self.stale.extend(beyond.symmetric_difference(&self.without_copy).copied().map(Owner::Policy));
-        self.without_copy = beyond;
     }
 
     /// Gives clusters their backends. `is_usable` gets whether the cluster keeps its clients' addresses.
@@ -214,8 +242,16 @@ impl Core {
         self.delta.responses()
     }
 
+    /// Another program may have had the port of a listener.
+    pub(crate) fn handle_time(&mut self, now: Instant) {
+        if self.retry_at.take_if(|at| *at <= now).is_some() {
+            self.delta.retry_listeners();
+        }
+        self.retry_at = self.delta.lacks_ports().then(|| self.retry_at.unwrap_or(now + RETRY));
+    }
+
     pub(crate) fn deadline(&self) -> Option<Instant> {
-        self.lingering.values().copied().min()
+        self.lingering.values().copied().chain(self.retry_at).min()
     }
 
     /// `others` are further problems of CiliumEnvoyConfigs. Those do not degrade the agent: anybody with a namespace can cause one.
@@ -228,15 +264,7 @@ impl Core {
         };
         let (mut alarms, mut by_config) = (Vec::new(), BTreeMap::<&EnvoyConfigName, Vec<String>>::new());
         others.iter().for_each(|(name, problem)| by_config.entry(name).or_default().push(problem.clone()));
-        let NamespaceLimit { mebibytes, is_enforced } = self.namespace_limit();
-        let without_copy = self.without_copy.iter().filter_map(|port| named_listener(self.rows.get(port)?));
-        for name in without_copy.map(|named| &named.config).collect::<BTreeSet<_>>() {
-            let result = if is_enforced { "allow nothing" } else { "will allow nothing with newer defaults" };
-            by_config.entry(name).or_default().push(format!(
-                "some rules that name its listener {result}, because their copies of it would take more than {mebibytes} MiB of \
-                 Envoy: name it in fewer rules, or raise --envoy-namespace-limit"
-            ));
-        }
+        alarms.extend(self.references.alarms(self.namespace_limit()));
         for (owner, Served { problems, .. }) in self.served.iter().filter(|(_, served)| !served.problems.is_empty()) {
             match owner {
                 Owner::Config(name) => by_config.entry(name).or_default().extend(problems.iter().cloned()),
@@ -255,7 +283,12 @@ impl Core {
                 Some((Owner::Policy(port), _)) => format!(", so {} allow nothing", subject(port)),
                 None => String::new(),
             };
-            let message = runtime::printable(&format!("Envoy refuses the {key}{loss}: {}", why.trim()));
+            // Envoy quotes the routes, and so the values of their headers.
+            let has_secrets =
+                |(owner, served): (&Owner, &Served)| served.keys.contains(key) && !self.secrets_of(owner).is_empty();
+            let is_secret = key.0 == Kind::Routes && self.served.iter().any(has_secrets);
+            let why = if is_secret { "its log says why, and may show a Secret" } else { why.trim() };
+            let message = runtime::printable(&format!("Envoy refuses the {key}{loss}: {why}"));
             alarms.push(Alarm::new(format!("envoy/refused/{}", key.1), message));
         }
         let of_config = |(name, problems): (&EnvoyConfigName, Vec<String>)| {

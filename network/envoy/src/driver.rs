@@ -74,6 +74,7 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
         if rows.is_initialised() && core.is_done(false) {
             core.delta.complete();
         }
+        core.handle_time(now);
         // What Envoy has not read yet is not repeated, so the queue is no longer than all resources.
         if stream.is_some() && outgoing.is_empty() {
             outgoing.extend(core.responses());

@@ -1,4 +1,4 @@
-//! Finds the EnvoyConfigs, and the copies of their listeners, that a namespace has no room for.
+//! Finds the EnvoyConfigs that a namespace has no room for.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,17 @@ pub(crate) fn apply(
     configs: &mut Configs,
     is_served: impl Fn(&EnvoyConfig) -> bool,
 ) -> Vec<(EnvoyConfigName, String)> {
-    let mut in_order: Vec<_> = configs.by_name.values().map(|config| (config.name.clone(), &**config)).collect();
-    in_order.sort_by_key(|(_, config)| !is_served(config));
-    let beyond = beyond(limit, in_order);
+    let mut in_order: Vec<_> = configs.by_name.values().filter(|config| !config.tenant.is_empty()).collect();
+    in_order.sort_by_key(|config| !is_served(config));
+    let mut room: BTreeMap<&str, usize> = BTreeMap::new();
+    let mut beyond = Vec::new();
+    for config in in_order {
+        let left = room.entry(&config.tenant).or_insert(limit.bytes());
+        match left.checked_sub(config.memory) {
+            Some(rest) => *left = rest,
+            None => beyond.push(config.name.clone()),
+        }
+    }
     if limit.is_enforced {
         configs.closed = beyond.iter().filter_map(|name| configs.by_name.remove(name)).collect();
     }
@@ -26,18 +34,4 @@ pub(crate) fn apply(
         limit.mebibytes
     );
     beyond.into_iter().map(|name| (name, why.clone())).collect()
-}
-
-/// Gives each user of an object room for it, and returns those that get none.
-pub(crate) fn beyond<User>(limit: NamespaceLimit, in_order: Vec<(User, &EnvoyConfig)>) -> Vec<User> {
-    let mut room: BTreeMap<&str, usize> = BTreeMap::new();
-    let mut beyond = Vec::new();
-    for (user, config) in in_order.into_iter().filter(|(_, config)| !config.tenant.is_empty()) {
-        let left = room.entry(&config.tenant).or_insert(limit.bytes());
-        match left.checked_sub(config.memory) {
-            Some(rest) => *left = rest,
-            None => beyond.push(user),
-        }
-    }
-    beyond
 }

@@ -66,6 +66,8 @@ pub(crate) struct Translation<'a> {
     pub(crate) refused: BTreeSet<Key>,
     /// Why something was left out.
     pub(crate) problems: Vec<String>,
+    /// About how much of Envoy's memory the Secrets and the copy of a named listener take.
+    pub(crate) referenced_bytes: usize,
 }
 
 /// The resources that belong to no listener for policy.
@@ -95,7 +97,18 @@ pub(crate) fn named_listener(row: &PolicyListener) -> Option<&ListenerRef> {
 impl<'a> Translation<'a> {
     pub(crate) fn new(secrets: &'a Snapshot<Secret>, settings: &'a Settings, unusable: &'a Unusable) -> Self {
         let (name, diverted, resources, assignments, refused, problems) = Default::default();
-        Self { secrets, settings, unusable, name, diverted, resources, assignments, refused, problems }
+        Self {
+            secrets,
+            settings,
+            unusable,
+            name,
+            diverted,
+            resources,
+            assignments,
+            refused,
+            problems,
+            referenced_bytes: 0,
+        }
     }
 
     pub(crate) fn add_listener(&mut self, row: &PolicyListener, configs: &Configs) {
@@ -137,6 +150,7 @@ impl<'a> Translation<'a> {
             return false;
         };
         let mark = self.settings.upstream_marks[1];
+        self.referenced_bytes += config.memory;
         self.add_instance(
             &config::Instance { config, ips: &configs.ips, mark, keeps_source: true, ports_of_pods: None },
             |name, listener| {

@@ -218,7 +218,14 @@ impl Listeners {
             if self.by_port.get(&port).is_none_or(|listener| listener.content != content) {
                 self.remove(port);
                 let (set, direction, ports, policy) = content.clone();
-                changes.upserts.push(PolicyListener { port, set, direction, ports, policy });
+                changes.upserts.push(PolicyListener {
+                    port,
+                    set,
+                    namespace: share.namespace.clone(),
+                    direction,
+                    ports,
+                    policy,
+                });
                 self.by_content.insert(content.clone(), port);
             }
             self.by_port.insert(port, InUse { content, rows: 1, share });

@@ -28,8 +28,8 @@ pub struct EnvoyConfig {
     pub tenant: Arc<str>,
     /// About how many bytes of Envoy's memory they take.
     pub memory: usize,
-    /// Whether a listener has an address of its own, on the host's network.
-    pub listens_on_host: bool,
+    /// Of the listeners with an address of their own, on the host's network.
+    pub host_ports: Vec<u16>,
     /// The names of the listeners among them.
     pub listeners: Vec<String>,
     /// What they refer to.

@@ -1,6 +1,6 @@
 //! What one namespace may take of the node's Envoy, which serves all namespaces.
 
-/// It holds for a namespace's EnvoyConfigs, for the rules of its pods, and for the copies of listeners that those rules name.
+/// It holds for a namespace's EnvoyConfigs, for the rules of its pods, and for what both refer to.
 #[derive(Debug, Clone, Copy)]
 pub struct NamespaceLimit {
     /// 0 for none.

@@ -14,6 +14,8 @@ pub struct PolicyListener {
     pub port: u16,
     /// The identity of the endpoints that it protects.
     pub set: NumericIdentity,
+    /// Theirs, if they have one.
+    pub namespace: Option<Arc<str>>,
     /// Whether they are its clients or its servers.
     pub direction: Direction,
     /// The servers' ports.

@@ -11,8 +11,8 @@ mod rights;
 mod walk;
 
 pub use allowed::check_allowed;
-pub use check::{Checked, DETOUR, backends_of, check, secret_of};
+pub use check::{Checked, DETOUR, backends_of, check, host_port, secret_of};
 pub use kind::{Kind, encode, typed};
-pub use memory::memory_of;
+pub use memory::{PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, memory_of, memory_of_cluster};
 pub use rights::READS_ENVIRONMENT;
 pub use walk::{Fields, Invalid, cluster_field, walk};

@@ -98,7 +98,7 @@ impl Follower {
         self.on_host = configs
             .by_name
             .values()
-            .filter(|config| config.listens_on_host)
+            .filter(|config| !config.host_ports.is_empty())
             .map(|config| config.name.clone())
             .collect();
         self.inputs.ports.assign(&configs);

@@ -69,6 +69,7 @@ impl Translation<'_> {
         let expression = |(name, pattern): &(&str, &Option<model::HttpPattern>)| {
             Some(json!({"name": name, "string_match": {"safe_regex": {"regex": pattern.as_ref()?.as_str()}}}))
         };
+        let mut secret_bytes = 0;
         let (mut required, mut actions): (Vec<_>, Vec<Header<'_>>) =
             (parts.iter().filter_map(expression).collect(), Vec::new());
         for header in &rule.headers {
@@ -78,11 +79,13 @@ impl Translation<'_> {
             if (header.secret.is_some() && value.is_none()) || header.name.is_empty() || !is_text(&header.name) {
                 return None;
             }
+            secret_bytes += header.secret.as_ref().and(value.as_ref()).map_or(0, String::len);
             match header.mismatch {
                 Mismatch::Fail => required.push(condition(&(header, value))),
                 _ => actions.push((header, value)),
             }
         }
+        self.referenced_bytes += (secret_bytes * xds::PER_BYTE_OF_JSON) << actions.len();
         // A request matches the route of the headers that it has, and those of fewer.
         let mut combinations: Vec<usize> = (0..1 << actions.len()).collect();
         combinations.sort_by_key(|differing| differing.count_ones());

@@ -14,6 +14,8 @@ use crate::bootstrap::from_agent;
 use crate::resource::{Kind, Resource, digest};
 
 const CA: &str = "ca.crt";
+/// Envoy adds no longer value to a request.
+const MAX_HEADER_BYTES: usize = 16_384;
 
 /// No client trusts it, and none asks for its name.
 static STAND_IN: LazyLock<Option<CertifiedKey>> = LazyLock::new(|| {
@@ -40,12 +42,17 @@ impl Translation<'_> {
     /// The name of the cluster for a rule. Likewise, Envoy shows a certificate only if the rule names its key.
     pub(super) fn cluster(&mut self, originating: Option<&TlsSecret>) -> Option<String> {
         let Some(tls) = originating else { return Some(clusters::PLAIN.to_owned()) };
+        let counted = self.referenced_bytes;
         let versions = json!({"tls_maximum_protocol_version": "TLSv1_3"});
         let mut common = json!({"validation_context_sds_secret_config": self.authority(tls)?, "tls_params": versions});
         if tls.certificate.is_some() || tls.private_key.is_some() {
             common["tls_certificate_sds_secret_configs"] = json!([self.certificate(tls)?]);
         }
         let name = format!("{}/to/{}", self.name, digest(&common.to_string()));
+        // Rules with the same Secret share the cluster.
+        if self.resources.iter().any(|known| known.key.1 == name) {
+            self.referenced_bytes = counted;
+        }
         // A session of one server must not stand in for the certificate of another.
         let context = json!({"common_tls_context": common, "max_session_keys": 0});
         self.add(clusters::with_tls(&name, filter("extensions.transport_sockets.tls.v3.UpstreamTlsContext", context)));
@@ -76,10 +83,12 @@ impl Translation<'_> {
     /// The one value of a Secret.
     pub(super) fn header_value(&mut self, name: &SecretName) -> Option<String> {
         let value = self.value(name, None)?;
-        let text = String::from_utf8(value).ok().filter(|text| !text.is_empty() && !text.contains(['\r', '\n', '\0']));
-        self.problems.extend(
-            text.is_none().then(|| format!("the Secret {name} has no value for a header: it must be one line of text")),
-        );
+        let is_usable =
+            |text: &String| (1..=MAX_HEADER_BYTES).contains(&text.len()) && !text.contains(['\r', '\n', '\0']);
+        let text = String::from_utf8(value).ok().filter(is_usable);
+        self.problems.extend(text.is_none().then(|| {
+            format!("the Secret {name} has no value for a header: it must be one line of text, of at most {MAX_HEADER_BYTES} bytes")
+        }));
         text
     }
 
@@ -99,6 +108,7 @@ impl Translation<'_> {
         let bundle = self.value(&tls.secret, Some(key))?;
         let checked = certificates::check_bundle(key.as_ref(), &String::from_utf8_lossy(&bundle));
         self.take_if_usable(&tls.secret, checked)?;
+        self.referenced_bytes += bundle.len() * xds::PER_BYTE_OF_AUTHORITIES;
         let fields = json!({"validation_context": {"trusted_ca": inline(&bundle)}});
         self.secret(&tls.secret, key, fields)
     }

@@ -13,6 +13,7 @@ const LISTENER: usize = 128 << 10;
 const CHAIN_WITH_TLS: usize = 32 << 10;
 const ROUTE: usize = 8 << 10;
 const PER_BYTE_OF_HEADER: usize = 10;
+const PER_BYTE_OF_NAME: usize = 50;
 const PER_INSTRUCTION: usize = 36;
 
 pub(super) struct Room {
@@ -25,7 +26,7 @@ pub(super) struct Room {
 /// What one listener takes.
 pub(super) struct Share {
     /// `None` for endpoints without one, which have no limit.
-    namespace: Option<Arc<str>>,
+    pub(super) namespace: Option<Arc<str>>,
     bytes: usize,
 }
 
@@ -76,7 +77,12 @@ impl Share {
 
 /// An estimate in bytes.
 fn memory_of(policy: &ProxyPolicy) -> usize {
-    let routes: usize = policy.rules.iter().flat_map(|rules| &rules.http).map(memory_of_rule).sum();
+    let of_rules = |rules: &Arc<ProxyRules>| {
+        // Each route has an expression for the server names.
+        let names: usize = rules.server_names.iter().map(|name| name.as_str().len() * PER_BYTE_OF_NAME).sum();
+        rules.http.iter().map(|rule| memory_of_rule(rule, names)).sum::<usize>()
+    };
+    let routes: usize = policy.rules.iter().map(of_rules).sum();
     let secure: Vec<&ProxyRules> =
         policy.rules.iter().map(|rules| &**rules).filter(|rules| rules.is_for_tls()).collect();
     let chains: usize = secure.iter().map(|rules| rules.server_names.len().max(1)).sum();
@@ -85,11 +91,11 @@ fn memory_of(policy: &ProxyPolicy) -> usize {
     (routes * copies + chains * CHAIN_WITH_TLS).max(LISTENER)
 }
 
-fn memory_of_rule(rule: &HttpRule) -> usize {
+fn memory_of_rule(rule: &HttpRule, of_names: usize) -> usize {
     let instructions: usize = [&rule.method, &rule.path, &rule.host].into_iter().flatten().map(HttpPattern::size).sum();
     let text: usize =
         rule.headers.iter().map(|header| header.name.len() + header.value.as_ref().map_or(0, String::len)).sum();
     // There is a route for each combination of the headers that have an action.
     let actions = rule.headers.iter().filter(|header| header.mismatch != Mismatch::Fail).count();
-    (ROUTE + instructions * PER_INSTRUCTION + text * PER_BYTE_OF_HEADER) << actions
+    (ROUTE + of_names + instructions * PER_INSTRUCTION + text * PER_BYTE_OF_HEADER) << actions
 }

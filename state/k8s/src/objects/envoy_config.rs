@@ -21,11 +21,10 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     let resources = resources.ok_or_else(|| Refused::at("spec", "resources is required"))?;
     resources.items()?;
     let refused = |invalid: xds::Invalid| Refused::at(format!("{}{}", resources.path, invalid.path), invalid.rule);
-    let mut checked =
-        xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace).map_err(refused)?;
+    let checked = xds::check(resources.value.as_array().map_or(&[], Vec::as_slice), &key.namespace).map_err(refused)?;
     let mut remarks = Vec::new();
     if !key.namespace.is_empty()
-        && let Err(beyond) = xds::check_allowed(&mut checked.resources).map_err(refused)
+        && let Err(beyond) = xds::check_allowed(&checked.resources).map_err(refused)
     {
         if defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
             return Err(beyond);
@@ -44,7 +43,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         backend_ports: Vec::new(),
         tenant: Arc::clone(&key.namespace),
         memory: xds::memory_of(&checked, text.len()),
-        listens_on_host: checked.resources.iter().any(|resource| resource["address"]["socket_address"].is_object()),
+        host_ports: checked.resources.iter().filter_map(xds::host_port).collect(),
         resources: text.into(),
         listeners: checked.listeners,
         backends: checked.backends,

@@ -160,7 +160,7 @@ pub(crate) fn and_rules_of_a_namespace_are_limited(cluster: &Cluster) -> Result<
     let naming =
         |at: u16| allow_at(PORT + 2 * at, &json!({"listener": {"envoyConfig": {"name": "copied"}, "name": "web"}}));
     let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[0, 1, 2].map(naming))])?;
-    cluster.shows("statedb show alarms", "demo/copied: some rules that name its listener allow nothing")
+    cluster.shows("statedb show alarms", "some rules or objects of demo serve nothing")
 }
 
 /// Regression: nothing said that a listener on the host's network takes the clients that this policy forbids.
