@@ -31,16 +31,18 @@ mod status;
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use model::{SecretName, Service, ServiceName};
+use model::{NewDefault, SecretName, Service, ServiceName};
 
 pub use self::class::FEATURES;
 pub use self::object::{CLASS, GROUP, KINDS, Meta, Object, Spec, kind};
 pub use self::options::Options;
 use self::references::References;
+pub(crate) use self::room::Guests;
 pub use self::rules::Route;
 pub use self::service::{OWNER, SERVICE_LABEL};
 pub use self::status::{CONTROLLER, Status};
 use crate::Plan;
+use crate::host_ports::HostPorts;
 
 /// What objects of Gateway API refer to.
 pub trait Lookup {
@@ -73,12 +75,23 @@ pub fn check_certificate(data: &BTreeMap<String, Vec<u8>>) -> Result<(), String>
 }
 
 /// Adds what these objects ask for, and their status.
-pub(crate) fn add(plan: &mut Plan, mut objects: Vec<&Object>, lookup: &dyn Lookup, options: &Options) {
+pub(crate) fn add(
+    plan: &mut Plan,
+    mut objects: Vec<&Object>,
+    lookup: &dyn Lookup,
+    options: &Options,
+    host_ports: &mut HostPorts,
+) {
     // Where two want the same, the older one gets it.
     objects.sort_by_key(|it| (&it.meta.created, &it.meta.namespace, &it.meta.name, it.meta.kind));
     let references = References::new(&objects, lookup);
     let classes = class::accept(&objects, options, &mut plan.statuses);
     let mut gateways = gateways::collect(&objects, &classes, &references, options);
+    if options.gateway_api_hostnetwork_enabled {
+        gateways.iter().for_each(|gateway| gateway.claim_host_ports(host_ports));
+        gateways.iter_mut().for_each(|gateway| gateway.take_host_ports(host_ports));
+    }
+    plan.guests = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces).then(Default::default);
     let mut routes = attach::all(&objects, &mut gateways, &references);
     for gateway in &gateways {
         gateway.add_objects(plan, &mut routes, &references, options);

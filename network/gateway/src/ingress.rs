@@ -6,7 +6,6 @@ mod hosts;
 mod owners;
 mod room;
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 
 use model::{EnvoyConfigName, Ingress, NewDefault, ServiceName};
@@ -17,6 +16,7 @@ use self::fill::fill;
 use self::hosts::{Hosts, Tls};
 pub use self::owners::Holders;
 use self::owners::Owners;
+use crate::host_ports::HostPorts;
 use crate::listener::Settings;
 use crate::options::words;
 use crate::{Options, Plan, Problem, Served, objects};
@@ -27,7 +27,49 @@ const HOST_PORT: u16 = 8080;
 const NO_ROOM: &str = "it is not served, because other Ingresses fill the shared object: make it dedicated";
 
 /// Where two Ingresses want the same, the older one gets it.
-pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Options, own_namespace: &str) {
+pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports: &mut HostPorts) {
+    // With older defaults the shared Ingresses go before all others.
+    let has_age = |ingress: &Ingress| !is_shared(ingress, options) || options.api.defaults.have(NewDefault::HostOwners);
+    for ingress in ingresses.iter().filter(|_| options.ingress_hostnetwork_enabled) {
+        let (port, who) = host_port(ingress, options);
+        let object = if is_shared(ingress, options) { NAME.to_owned() } else { clusterwide_name(ingress) };
+        ports.claim(port, who, if has_age(ingress) { &ingress.created } else { "" }, &object);
+    }
+}
+
+/// Also returns who asks for it.
+fn host_port(ingress: &Ingress, options: &Options) -> (u16, String) {
+    match is_shared(ingress, options) {
+        true => (options.ingress_hostnetwork_shared_listener_port, "the shared Ingresses".to_owned()),
+        false => (
+            ingress.settings.host_port.unwrap_or(HOST_PORT),
+            format!("the Ingress {}/{}", ingress.namespace, ingress.name),
+        ),
+    }
+}
+
+/// Why an Ingress does not get its port of the nodes.
+fn port_problem(ingress: &Ingress, options: &Options, ports: &HostPorts) -> Option<Problem> {
+    let (port, who) = host_port(ingress, options);
+    let user = ports.other_user(port, &who).filter(|_| options.ingress_hostnetwork_enabled)?;
+    let advice = match is_shared(ingress, options) {
+        true => "move that one, or set --ingress-hostnetwork-shared-listener-port",
+        false => "choose another in the annotation ingress.cilium.io/host-listener-port",
+    };
+    Some(Problem::of(ingress, format!("it is not served, because the port {port} is for {user}: {advice}")))
+}
+
+fn clusterwide_name(ingress: &Ingress) -> String {
+    objects::name(&format!("{NAME}.{}.{}", ingress.namespace, ingress.name), 253, true)
+}
+
+pub(crate) fn add(
+    plan: &mut Plan,
+    mut ingresses: Vec<&Ingress>,
+    options: &Options,
+    own_namespace: &str,
+    ports: &HostPorts,
+) {
     ingresses.sort_by_key(|it| (&it.created, &it.namespace, &it.name));
     let is_on_host = options.ingress_hostnetwork_enabled;
     let empty = |host_port| Hosts {
@@ -42,11 +84,10 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     };
     let is_shared = |ingress: &Ingress| is_shared(ingress, options);
     let closed = ClosedPaths::of(&ingresses, options);
+    ingresses.retain(|ingress| port_problem(ingress, options, ports).map(|it| plan.problems.push(it)).is_none());
     let mut shared =
         ingresses.iter().any(|it| is_shared(it)).then(|| empty(options.ingress_hostnetwork_shared_listener_port));
     let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
-    let mut host_ports: BTreeMap<u16, String> =
-        shared.iter().filter_map(|it| Some((it.host_port?, "the shared Ingresses".to_owned()))).collect();
     let all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
     let left_out = room::left_out(&all_shared, &closed, options);
     let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
@@ -54,12 +95,7 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
     let mut owners = Owners::new(&all_shared, plan.holders.as_ref());
     for ingress in ingresses {
         let (namespace, name) = (Arc::clone(&ingress.namespace), Arc::clone(&ingress.name));
-        let problem = |message| Problem {
-            namespace: Arc::clone(&namespace),
-            name: Arc::clone(&name),
-            uid: ingress.uid.clone(),
-            message,
-        };
+        let problem = |message| Problem::of(ingress, message);
         let service = if let Some(shared) = shared.as_mut().filter(|_| is_shared(ingress)) {
             // Also without room, or filling the object would be a way to take a host.
             let taken = owners.claim(ingress);
@@ -75,14 +111,6 @@ pub(crate) fn add(plan: &mut Plan, mut ingresses: Vec<&Ingress>, options: &Optio
             shared_service.clone()
         } else {
             let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
-            let holder = |port| model::node_service_at(port).or(host_ports.get(&port).map(String::as_str));
-            if let Some((port, holder)) = own.host_port.and_then(|port| Some((port, holder(port)?))) {
-                let advice = "choose another in the annotation ingress.cilium.io/host-listener-port";
-                plan.problems
-                    .push(problem(format!("it is not served, because the port {port} is for {holder}: {advice}")));
-                continue;
-            }
-            host_ports.extend(own.host_port.map(|port| (port, format!("the Ingress {namespace}/{name}"))));
             plan.problems.extend(fill(&mut own, ingress, &closed, options).into_iter().map(problem));
             add_dedicated(plan, ingress, &own, options)
         };
@@ -135,10 +163,7 @@ fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Hosts, options: 
     // Only a clusterwide object may take a port of the nodes, or use the default Secret.
     let is_foreign = |tls: &Tls| matches!(tls, Tls::Terminated(secret) if secret.namespace != *namespace);
     let name = match listener.host_port.is_some() || listener.tls.values().any(is_foreign) {
-        true => EnvoyConfigName {
-            namespace: "".into(),
-            name: objects::name(&format!("{NAME}.{namespace}.{}", ingress.name), 253, true).into(),
-        },
+        true => EnvoyConfigName { namespace: "".into(), name: clusterwide_name(ingress).into() },
         false => EnvoyConfigName {
             namespace: Arc::clone(namespace),
             name: objects::name(&format!("{NAME}-{namespace}-{}", ingress.name), 253, true).into(),

@@ -11,6 +11,7 @@
 pub mod api;
 mod balancing;
 mod fair_share;
+mod host_ports;
 mod ingress;
 mod listener;
 mod objects;
@@ -19,6 +20,8 @@ mod resources;
 
 use model::Service;
 use tables::{RoutingObject, RoutingSpec};
+
+use self::host_ports::HostPorts;
 
 pub use ingress::Holders;
 pub use objects::{MANAGED_BY, OWN_PERCENT, Plan, Problem, SERVICE_LABEL, Served};
@@ -44,8 +47,13 @@ pub fn plan<'a>(
         }
     }
     ingresses.retain(|ingress| ingress.has_class || is_default);
-    ingress::add(&mut plan, ingresses, options, own_namespace);
-    api::add(&mut plan, of_gateways, lookup, &options.api);
+    let mut host_ports = HostPorts::new(plan.holders.as_ref().map(|it| it.ports.clone()).unwrap_or_default());
+    ingress::claim_host_ports(&ingresses, options, &mut host_ports);
+    api::add(&mut plan, of_gateways, lookup, &options.api, &mut host_ports);
+    ingress::add(&mut plan, ingresses, options, own_namespace, &host_ports);
+    if let Some(holders) = &mut plan.holders {
+        holders.ports = plan.objects.iter().filter_map(|object| host_ports::held_by(object)).collect();
+    }
     if options.balances_requests() {
         plan.objects
             .extend(services.filter_map(|service| balancing::config(service, &plan.routed, options)).map(Into::into));

@@ -30,12 +30,14 @@ pub struct Plan {
     pub problems: Vec<Problem>,
     /// Of the objects of Gateway API.
     pub statuses: Vec<api::Status>,
-    /// Who owns the hosts of the shared Ingresses. `None` where each node plans by itself, and all must come to the same result.
+    /// Who owns the hosts of the shared Ingresses, and the ports of the nodes. `None` where each node plans by itself, and all must come to the same result.
     pub holders: Option<crate::Holders>,
     /// The Gateways whose objects stay as they are.
     pub(crate) kept: BTreeSet<String>,
     /// The ports of Services that routes have as their parent.
     pub(crate) routed: BTreeSet<(ServiceName, u16)>,
+    /// `None` if they have no limit.
+    pub(crate) guests: Option<api::Guests>,
     pub(crate) cache: Cache,
 }
 
@@ -43,8 +45,15 @@ pub struct Plan {
 #[derive(Debug, Default)]
 pub(crate) struct Cache {
     pub(crate) hasher: RandomState,
-    pub(crate) earlier: BTreeMap<EnvoyConfigName, (u64, Arc<Value>)>,
-    pub(crate) made: BTreeMap<EnvoyConfigName, (u64, Arc<Value>)>,
+    pub(crate) earlier: BTreeMap<EnvoyConfigName, Made>,
+    pub(crate) made: BTreeMap<EnvoyConfigName, Made>,
+}
+
+#[derive(Debug, Clone)]
+pub(crate) struct Made {
+    pub(crate) hash: u64,
+    pub(crate) object: Arc<Value>,
+    pub(crate) guests: api::Guests,
 }
 
 /// An Ingress, and where clients reach it.
@@ -63,6 +72,17 @@ pub struct Problem {
     pub name: Arc<str>,
     pub uid: String,
     pub message: String,
+}
+
+impl Problem {
+    pub(crate) fn of(ingress: &Ingress, message: String) -> Self {
+        Self {
+            namespace: Arc::clone(&ingress.namespace),
+            name: Arc::clone(&ingress.name),
+            uid: ingress.uid.clone(),
+            message,
+        }
+    }
 }
 
 impl Plan {

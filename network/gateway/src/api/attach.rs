@@ -131,13 +131,10 @@ impl Attached<'_> {
     }
 
     /// Notes that there is no room for it at a port.
-    pub(super) fn leave_out(&mut self, place: Place<'_>, port: u16) {
-        let why = format!(
-            "the routes of the port {port} are too many or too large, and its namespace has the most: use another Gateway"
-        );
+    pub(super) fn leave_out(&mut self, place: Place<'_>, port: u16, why: &str) {
         let is_there =
             |it: &&mut Parent<'_>| it.place == place && it.ports.as_ref().is_ok_and(|ports| ports.contains(&port));
-        self.parents.iter_mut().filter(is_there).for_each(|parent| parent.ports = Err(Fault::new("NoRoom", &why)));
+        self.parents.iter_mut().filter(is_there).for_each(|parent| parent.ports = Err(Fault::new("NoRoom", why)));
     }
 
     pub(super) fn status(&self) -> Status {

@@ -1,9 +1,9 @@
 //! The Gateways that are ours, with their ListenerSets, and the status of both.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use model::{Protocol, SecretName};
+use model::{NewDefault, Protocol, SecretName};
 use serde_json::{Value, json};
 
 use super::class::Classes;
@@ -12,9 +12,13 @@ use super::references::References;
 use super::spec::{self, ClientValidationMode, FromNamespaces, Parameters};
 use super::status::Fault;
 use super::{GROUP, Meta, Object, Options, Spec, Status, kind};
+use crate::fair_share::{self, Part};
+use crate::host_ports::HostPorts;
 
 /// Limit of the listeners of a Gateway with its sets. Those of a port are one object for Envoy.
 const MAX_LISTENERS: usize = 256;
+/// A listener of a set counts once for so many certificates.
+const CERTIFICATES: usize = 2;
 /// The most that a status may have.
 const MAX_ADDRESSES: usize = 16;
 
@@ -43,10 +47,10 @@ pub(super) fn collect<'a>(
         if let Spec::ListenerSet(spec::ListenerSet { parent_ref: parent, listeners }) = spec
             && parent.kind_or(GROUP, kind::GATEWAY) == (GROUP, kind::GATEWAY)
         {
-            sets.entry((parent.namespace_or(&meta.namespace), &*parent.name)).or_default().push((meta, listeners));
+            sets.entry((parent.namespace_or(&meta.namespace), &*parent.name)).or_default().push((meta, &listeners[..]));
         }
     }
-    let (mut gateways, mut host_ports) = (Vec::new(), BTreeMap::new());
+    let mut gateways = Vec::new();
     for Object { meta, spec } in objects {
         let Spec::Gateway(spec) = spec else { continue };
         let Some(class) = classes.get(&*spec.gateway_class_name) else { continue };
@@ -54,16 +58,18 @@ pub(super) fn collect<'a>(
         if let Err(fault) = gateway.add_listeners(meta, &spec.listeners, references) {
             gateway.parameters = Err(fault);
         }
-        for (set, listeners) in sets.remove(&(&*meta.namespace, &*meta.name)).into_iter().flatten() {
-            let added = gateway.admit(set, references).and_then(|()| gateway.add_listeners(set, listeners, references));
-            gateway.sets.push((set, added.err()));
-        }
-        if options.gateway_api_hostnetwork_enabled {
-            gateway.take_host_ports(&mut host_ports);
-        }
+        let own_sets = sets.remove(&(&*meta.namespace, &*meta.name)).unwrap_or_default();
+        gateway.add_sets(&own_sets, references, options);
         gateways.push(gateway);
     }
     gateways
+}
+
+fn too_many_listeners() -> Fault {
+    let why = format!(
+        "a Gateway may have {MAX_LISTENERS} listeners with those of its sets, where each {CERTIFICATES} certificates count as one: use another one"
+    );
+    Fault::new("Invalid", why)
 }
 
 impl<'a> Gateway<'a> {
@@ -116,6 +122,31 @@ impl<'a> Gateway<'a> {
         parent.map_err(|_| Fault::new("ParentNotAccepted", format!("the {} is not accepted", self.meta)))
     }
 
+    /// Where they are too many, the namespace with the most listeners loses its youngest set.
+    fn add_sets(&mut self, sets: &[(&'a Meta, &'a [spec::Listener])], references: &References<'_>, options: &Options) {
+        let counts_certificates = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
+        let weight = |listener: &spec::Listener| match counts_certificates {
+            true => listener.tls.certificate_refs.len().div_ceil(CERTIFICATES).max(1),
+            false => 1,
+        };
+        let admitted: Vec<_> = sets.iter().map(|(set, _)| self.admit(set, references)).collect();
+        let part = |(position, (set, listeners)): (usize, &(&'a Meta, &[spec::Listener]))| Part {
+            position,
+            namespace: &set.namespace,
+            size: listeners.iter().map(weight).sum(),
+        };
+        let parts: Vec<_> = sets.iter().enumerate().filter(|(at, _)| admitted[*at].is_ok()).map(part).collect();
+        let total = self.listeners.len() + parts.iter().map(|part| part.size).sum::<usize>();
+        let left_out = BTreeSet::from_iter(fair_share::left_out(total.saturating_sub(MAX_LISTENERS), parts));
+        for (position, ((set, listeners), admitted)) in sets.iter().zip(admitted).enumerate() {
+            let added = match left_out.contains(&position) {
+                true => Err(too_many_listeners()),
+                false => admitted.and_then(|()| self.add_listeners(set, listeners, references)),
+            };
+            self.sets.push((set, added.err()));
+        }
+    }
+
     fn add_listeners(
         &mut self,
         owner: &'a Meta,
@@ -123,28 +154,33 @@ impl<'a> Gateway<'a> {
         references: &References<'_>,
     ) -> Result<(), Fault> {
         if self.listeners.len() + all.len() > MAX_LISTENERS {
-            let why = format!("a Gateway may have {MAX_LISTENERS} listeners with those of its sets: use another one");
-            return Err(Fault::new("Invalid", why));
+            return Err(too_many_listeners());
         }
         let new = all.iter().map(|it| Entry::new(owner, it, (self.meta, self.spec), references)).collect();
         listeners::merge(&mut self.listeners, new);
         Ok(())
     }
 
-    fn take_host_ports(&mut self, holders: &mut BTreeMap<u16, &'a Meta>) {
+    pub(super) fn claim_host_ports(&self, ports: &mut HostPorts) {
+        for entry in self.listeners.iter().filter(|entry| entry.mode.is_ok() && entry.port().1 == Protocol::Tcp) {
+            ports.claim(
+                entry.port().0,
+                format!("the {}", self.meta),
+                &entry.owner.created,
+                &self.config_name(entry.port()).name,
+            );
+        }
+    }
+
+    pub(super) fn take_host_ports(&mut self, ports: &HostPorts) {
+        let who = format!("the {}", self.meta);
         for entry in self.listeners.iter_mut().filter(|entry| entry.mode.is_ok()) {
             let (port, protocol) = entry.port();
             if protocol == Protocol::Udp {
                 entry.mode =
                     Err(Fault::new("UnsupportedProtocol", "UDP needs a load balancer, and not the host's network"));
-            } else if let Some(service) = model::node_service_at(port) {
-                entry.mode =
-                    Err(Fault::new("PortUnavailable", format!("the port {port} of the nodes is for {service}")));
-            } else if let holder = *holders.entry(port).or_insert(self.meta)
-                && !std::ptr::eq(holder, self.meta)
-            {
-                entry.mode =
-                    Err(Fault::new("PortUnavailable", format!("the {holder} has the port {port} of the nodes")));
+            } else if let Some(user) = ports.other_user(port, &who) {
+                entry.mode = Err(Fault::new("PortUnavailable", format!("the port {port} of the nodes is for {user}")));
             }
         }
     }

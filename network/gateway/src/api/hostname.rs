@@ -35,7 +35,7 @@ pub(super) fn covering(host: Option<&str>) -> impl Iterator<Item = Option<String
     host.map(str::to_owned).into_iter().chain(wider).map(Some).chain([None])
 }
 
-pub(super) fn covers(wide: Option<&str>, narrow: Option<&str>) -> bool {
+fn covers(wide: Option<&str>, narrow: Option<&str>) -> bool {
     let suffix = wide.and_then(|wide| wide.strip_prefix('*'));
     wide.is_none() || wide == narrow || suffix.zip(narrow).is_some_and(|(suffix, narrow)| narrow.ends_with(suffix))
 }

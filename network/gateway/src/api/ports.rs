@@ -12,6 +12,7 @@ use crate::listener::{Accepts, Chain, Listener, Protocol, RouteTable, Serves, Te
 
 /// With more host names at a port, each table does not list all the others: a request for an unknown host gets 421 in place of 404.
 const MAX_LISTED: usize = 64;
+const MAX_LISTED_BYTES: usize = 4096;
 
 pub(super) struct Port<'a> {
     /// The accepted ones, by host name.
@@ -77,9 +78,14 @@ impl Port<'_> {
 
     /// Browsers send requests for other hosts over a connection whose certificate has them, too.
     fn misdirected(&self, own: &Option<String>) -> Vec<Option<String>> {
-        let is_short = self.entries.len() <= MAX_LISTED;
+        let bytes = || self.entries.keys().flatten().map(String::len).sum::<usize>();
+        let is_short = self.entries.len() <= MAX_LISTED && bytes() <= MAX_LISTED_BYTES;
+        // A wildcard that is listed stands for those below it.
+        let next_wider = |other: &Option<String>| {
+            hostname::covering(other.as_deref()).find(|wider| wider != other && self.entries.contains_key(wider))
+        };
         let is_listed =
-            |other: &&Option<String>| *other != own && (is_short || hostname::covers(own.as_deref(), other.as_deref()));
+            |other: &&Option<String>| *other != own && (is_short || next_wider(other).as_ref() == Some(own));
         self.entries.keys().filter(is_listed).cloned().chain((!is_short && own.is_some()).then_some(None)).collect()
     }
 

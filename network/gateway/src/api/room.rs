@@ -1,17 +1,25 @@
 //! Leaves routes out until the listener of a port fits into one object, which is made only if the listener has changed.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::hash::BuildHasher;
 use std::sync::Arc;
 
 use model::EnvoyConfigName;
 use serde_json::Value;
+use tables::NamespaceLimit;
 
 use super::attach::{Attached, Place};
 use crate::Plan;
 use crate::fair_share::{self, MAX_BYTES, Part};
 use crate::listener::Listener;
+use crate::objects::Made;
 use crate::resources::{Size, size};
+
+/// What the routes of a namespace may take of Envoy at all Gateways of others. A node cannot leave them out by itself.
+const GUEST_BYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES << 20;
+
+/// What each namespace takes of Envoy's memory at the Gateways of others.
+pub(crate) type Guests = BTreeMap<Arc<str>, usize>;
 
 impl Plan {
     /// Adds the object that `write` makes of a listener. `build` gets the positions of the routes to leave out.
@@ -26,40 +34,100 @@ impl Plan {
         let mut left_out = BTreeSet::new();
         let mut listener = build(routes, &left_out);
         let hash = self.cache.hasher.hash_one(&listener);
-        if let Some((_, object)) = self.cache.earlier.remove(name).filter(|(known, _)| *known == hash) {
-            self.cache.made.insert(name.clone(), (hash, Arc::clone(&object)));
-            return self.objects.push(object);
+        let fits = |made: &Made| made.guests.iter().all(|(namespace, bytes)| *bytes <= self.room_of(namespace));
+        let known = self.cache.earlier.get(name).filter(|made| made.hash == hash && fits(made)).cloned();
+        if let Some(made) = known {
+            self.add_made(&made);
+            self.cache.made.insert(name.clone(), made);
+            return;
         }
-        while let more @ [_, ..] = &excess(&size(&listener), routes)[..] {
-            left_out.extend(more);
+        let is_guest =
+            |route: &Attached<'_>| matches!(place, Place::Gateway(host, _) if *route.meta.namespace != *host);
+        let mut whole = size(&listener);
+        let mut reasons = Vec::new();
+        loop {
+            let (more, why) = match self.beyond_guests_room(&whole, routes, is_guest) {
+                more if more.is_empty() => (excess(&whole, routes), port_is_full(port)),
+                more => (more, guest_is_full(port)),
+            };
+            if more.is_empty() {
+                break;
+            }
+            left_out.extend(&more);
+            reasons.push((more, why));
             listener = build(routes, &left_out);
+            whole = size(&listener);
+        }
+        let mut guests = Guests::new();
+        for (position, bytes) in whole.memory_by_owner().filter(|(position, _)| is_guest(&routes[*position])) {
+            *guests.entry(Arc::clone(&routes[position].meta.namespace)).or_default() += bytes;
         }
         let mut object = write(&listener);
-        if let Place::Gateway(namespace, _) = place {
-            note_own_part(&mut object, &size(&listener), |position| *routes[position].meta.namespace != *namespace);
+        note_own_part(&mut object, whole.memory(), guests.values().sum());
+        let made = Made { hash, object: Arc::new(object), guests };
+        self.add_made(&made);
+        self.cache.made.extend(left_out.is_empty().then(|| (name.clone(), made)));
+        for (positions, why) in reasons {
+            positions.into_iter().for_each(|position| routes[position].leave_out(place, port, &why));
         }
-        let object = Arc::new(object);
-        self.cache.made.extend(left_out.is_empty().then(|| (name.clone(), (hash, Arc::clone(&object)))));
-        left_out.into_iter().for_each(|position| routes[position].leave_out(place, port));
-        self.objects.push(object);
+    }
+
+    fn add_made(&mut self, made: &Made) {
+        self.objects.push(Arc::clone(&made.object));
+        let Some(guests) = &mut self.guests else { return };
+        made.guests.iter().for_each(|(namespace, bytes)| *guests.entry(Arc::clone(namespace)).or_default() += bytes);
+    }
+
+    fn room_of(&self, namespace: &str) -> usize {
+        self.guests
+            .as_ref()
+            .map_or(usize::MAX, |guests| GUEST_BYTES.saturating_sub(guests.get(namespace).copied().unwrap_or_default()))
+    }
+
+    /// The older routes of a namespace go first.
+    fn beyond_guests_room(
+        &self,
+        whole: &Size,
+        routes: &[Attached<'_>],
+        is_guest: impl Fn(&Attached<'_>) -> bool,
+    ) -> Vec<usize> {
+        let (mut rooms, mut beyond) = (BTreeMap::new(), Vec::new());
+        for (position, bytes) in whole.memory_by_owner().filter(|(position, _)| is_guest(&routes[*position])) {
+            let namespace = &*routes[position].meta.namespace;
+            let room = rooms.entry(namespace).or_insert_with(|| self.room_of(namespace));
+            match room.checked_sub(bytes) {
+                Some(rest) => *room = rest,
+                None => beyond.push(position),
+            }
+        }
+        beyond
     }
 }
 
+fn port_is_full(port: u16) -> String {
+    format!(
+        "the routes of the port {port} are too many or too large, and its namespace has the most: use another Gateway"
+    )
+}
+
+fn guest_is_full(port: u16) -> String {
+    format!(
+        "at the port {port}, the routes of its namespace would take more than {} MiB of Envoy at Gateways of others: use fewer ports",
+        GUEST_BYTES >> 20
+    )
+}
+
 /// So that no tenant can take a shared Gateway beyond the limit of its namespace.
-fn note_own_part(object: &mut Value, Size { total, by_owner }: &Size, is_foreign: impl Fn(usize) -> bool) {
-    let foreign: usize = by_owner.iter().filter(|(position, _)| is_foreign(**position)).map(|(_, bytes)| bytes).sum();
-    let percent = (100 * total.saturating_sub(foreign)).div_ceil(*total.max(&1));
+fn note_own_part(object: &mut Value, total: usize, of_guests: usize) {
+    let percent = (100 * total.saturating_sub(of_guests)).div_ceil(total.max(1));
     // Small objects are not worth the note.
-    if foreign > MAX_BYTES / 100 {
+    if of_guests > MAX_BYTES / 100 * xds::PER_BYTE_OF_JSON {
         object["metadata"]["annotations"][crate::OWN_PERCENT] = percent.to_string().into();
     }
 }
 
-fn excess(Size { total, by_owner }: &Size, routes: &[Attached<'_>]) -> Vec<usize> {
-    let parts = by_owner.iter().map(|(&position, &bytes)| Part {
-        position,
-        namespace: &routes[position].meta.namespace,
-        bytes,
-    });
-    fair_share::left_out(*total, parts)
+fn excess(Size { total, by_owner, .. }: &Size, routes: &[Attached<'_>]) -> Vec<usize> {
+    let parts =
+        by_owner.iter().map(|(&position, &size)| Part { position, namespace: &routes[position].meta.namespace, size });
+    fair_share::left_out(total.saturating_sub(MAX_BYTES), parts)
 }

@@ -38,6 +38,12 @@ impl Gateway<'_> {
         .ok()
     }
 
+    pub(super) fn config_name(&self, (port, transport): (u16, Transport)) -> EnvoyConfigName {
+        let (prefix, meta) = (EnvoyConfigName::OF_GATEWAY, self.meta);
+        let name = format!("{prefix}{}.{}.{}", meta.namespace, meta.name, port_name(port, transport));
+        EnvoyConfigName { namespace: "".into(), name: objects::name(&name, 253, true).into() }
+    }
+
     pub(super) fn add_objects(
         &self,
         plan: &mut Plan,
@@ -74,14 +80,7 @@ impl Gateway<'_> {
                 begins_tls: true,
                 client_certificate: self.client_certificate.as_ref().map(|it| it.as_ref().ok()),
             };
-            let name = format!(
-                "{}{}.{}.{}",
-                EnvoyConfigName::OF_GATEWAY,
-                meta.namespace,
-                meta.name,
-                port_name(port, transport)
-            );
-            let name = EnvoyConfigName { namespace: "".into(), name: objects::name(&name, 253, true).into() };
+            let name = self.config_name((port, transport));
             if transport == Transport::Udp {
                 let oldest = entries.values().find_map(|entry| entry.routes.keys().next());
                 plan.objects

@@ -6,6 +6,7 @@ use model::Ingress;
 use serde_json::Value;
 
 use super::hosts::{Hosts, Tls, wildcard_of};
+use crate::host_ports;
 
 /// Of the owner's Ingress: the namespaces that may add rules for its hosts, or `*`.
 const SHARE: &str = "causeway/share-hosts-with";
@@ -16,23 +17,29 @@ const HOLDERS: &str = "causeway/host-owners";
 /// How many hosts without room that annotation has. All annotations of an object may have 256 KiB.
 const MAX_WAITING: usize = 200;
 
-/// The namespaces that have served the hosts until now.
+/// Who has been served until now.
 #[derive(Debug, Clone, Default)]
-pub struct Holders(BTreeMap<String, String>);
+pub struct Holders {
+    /// The namespace of each host.
+    hosts: BTreeMap<String, String>,
+    pub(crate) ports: host_ports::Held,
+}
 
 pub(super) struct Owners<'a>(BTreeMap<&'a str, &'a Ingress>);
 
 impl Holders {
     /// Those that an earlier operator has noted, in any of its objects.
-    pub fn in_objects<'a>(mut objects: impl Iterator<Item = &'a Value>) -> Self {
+    pub fn in_objects<'a>(objects: impl Iterator<Item = &'a Value>) -> Self {
+        let objects: Vec<&Value> = objects.collect();
         let noted = |object: &'a Value| {
             object["metadata"]["annotations"][HOLDERS].as_str().filter(|_| object["metadata"]["namespace"].is_null())
         };
-        Self(objects.find_map(noted).and_then(|text| serde_json::from_str(text).ok()).unwrap_or_default())
+        let hosts = objects.iter().copied().find_map(noted).and_then(|text| serde_json::from_str(text).ok());
+        Self { hosts: hosts.unwrap_or_default(), ports: objects.into_iter().filter_map(host_ports::held_by).collect() }
     }
 
     pub(super) fn note_in(&self, object: &mut Value) {
-        object["metadata"]["annotations"][HOLDERS] = serde_json::to_string(&self.0).unwrap_or_default().into();
+        object["metadata"]["annotations"][HOLDERS] = serde_json::to_string(&self.hosts).unwrap_or_default().into();
     }
 }
 
@@ -42,7 +49,9 @@ impl<'a> Owners<'a> {
         let mut owners = BTreeMap::new();
         for ingress in ingresses {
             let is_held = |host: &&str| {
-                holders.and_then(|holders| holders.0.get(*host)).is_some_and(|holder| **holder == *ingress.namespace)
+                holders
+                    .and_then(|holders| holders.hosts.get(*host))
+                    .is_some_and(|holder| **holder == *ingress.namespace)
             };
             for host in served_by(ingress).into_iter().filter(is_held) {
                 owners.entry(host).or_insert(*ingress);
@@ -68,7 +77,8 @@ impl<'a> Owners<'a> {
     pub(super) fn holders(&self, has_room: impl Fn(&Ingress) -> bool) -> Holders {
         let (served, waiting): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, owner)| has_room(owner));
         let noted = served.into_iter().chain(waiting.into_iter().take(MAX_WAITING));
-        Holders(noted.map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect())
+        let hosts = noted.map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect();
+        Holders { hosts, ..Holders::default() }
     }
 
     /// Closes TLS for the hosts whose connections another namespace would get by a wider name.

@@ -29,16 +29,16 @@ pub(super) fn left_out<'a>(
     let parts = ingresses.iter().enumerate().map(|(position, ingress)| Part {
         position,
         namespace: &ingress.namespace,
-        bytes: size(ingress, has_tls, &wildcards, closed, options),
+        size: size(ingress, has_tls, &wildcards, closed, options),
     });
     let positions = if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
         let mut parts: Vec<Part<'_>> = parts.collect();
         for part in &mut parts {
-            part.bytes += OWNER_BYTES * ingresses[part.position].paths.len();
+            part.size += OWNER_BYTES * ingresses[part.position].paths.len();
         }
         // A closed Ingress goes last, because a wider rule of its namespace would serve its paths.
         parts.sort_by_key(|part| !ingresses[part.position].settings.is_closed);
-        fair_share::left_out(parts.iter().map(|part| part.bytes).sum(), parts)
+        fair_share::left_out(parts.iter().map(|part| part.size).sum::<usize>().saturating_sub(MAX_BYTES), parts)
     } else {
         the_youngest(parts)
     };
@@ -50,7 +50,7 @@ fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
     let mut room = MAX_BYTES;
     let mut positions = Vec::new();
     for part in parts {
-        match room.checked_sub(part.bytes) {
+        match room.checked_sub(part.size) {
             Some(left) => room = left,
             None => positions.push(part.position),
         }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, HashMap};
 use std::rc::Rc;
 
 use serde_json::Value;
+use xds::Kind;
 
 use super::clusters::Used;
 use super::{chain, routes};
@@ -20,6 +21,8 @@ pub(crate) struct Size {
     pub(crate) total: usize,
     /// Routes that one object has and a younger one repeats for its host count for both.
     pub(crate) by_owner: BTreeMap<usize, usize>,
+    /// What clusters take of Envoy's memory beyond their text, for each owner or for none.
+    pub(crate) of_clusters: BTreeMap<Option<usize>, usize>,
 }
 
 /// Routes that stand in several hosts.
@@ -34,7 +37,8 @@ pub(crate) fn size(listener: &Listener) -> Size {
     let (mut size, mut used) = (Size::default(), Used::default());
     for one in &listener.chains {
         let own = bytes(&chain(one, &listener.settings, &mut used));
-        size.add(one.owner, own + new_resources(&mut used));
+        size.add(one.owner, own);
+        size.add_resources(one.owner, &mut used);
     }
     let mut of_route: HashMap<*const Route, usize> = HashMap::new();
     let mut groups: HashMap<*const Rc<Route>, Repeated<'_>> = HashMap::new();
@@ -48,7 +52,7 @@ pub(crate) fn size(listener: &Listener) -> Size {
                     let measure = |route: &Rc<Route>| {
                         *of_route.entry(Rc::as_ptr(route)).or_insert_with(|| {
                             let own: usize = routes::route(route, &mut used).iter().map(bytes).sum();
-                            size.add(Some(route.owner), new_resources(&mut used));
+                            size.add_resources(Some(route.owner), &mut used);
                             own + INSTRUCTION * route.matches.instructions()
                         })
                     };
@@ -77,10 +81,29 @@ impl Size {
         self.total += bytes;
         owner.into_iter().for_each(|owner| *self.by_owner.entry(owner).or_default() += bytes);
     }
-}
 
-fn new_resources(used: &mut Used) -> usize {
-    used.added.drain(..).map(|key| bytes(&used.resources[&key]) + OVERHEAD + key.1.len()).sum()
+    /// Those that have come since the last call.
+    fn add_resources(&mut self, owner: Option<usize>, used: &mut Used) {
+        for key in std::mem::take(&mut used.added) {
+            let resource = &used.resources[&key];
+            self.add(owner, bytes(resource) + OVERHEAD + key.1.len());
+            if key.0 == Kind::Cluster {
+                let secret = |name: &str| used.resources.get(&(Kind::Secret, name.to_owned()));
+                *self.of_clusters.entry(owner).or_default() += xds::memory_of_cluster(resource, &secret);
+            }
+        }
+    }
+
+    /// About how many bytes of Envoy's memory it takes.
+    pub(crate) fn memory(&self) -> usize {
+        self.total * xds::PER_BYTE_OF_JSON + self.of_clusters.values().sum::<usize>()
+    }
+
+    /// The same for each owner.
+    pub(crate) fn memory_by_owner(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
+        let of_clusters = |owner| self.of_clusters.get(&Some(owner)).copied().unwrap_or_default();
+        self.by_owner.iter().map(move |(owner, bytes)| (*owner, bytes * xds::PER_BYTE_OF_JSON + of_clusters(*owner)))
+    }
 }
 
 fn bytes(value: &Value) -> usize {

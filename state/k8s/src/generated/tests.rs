@@ -213,6 +213,89 @@ fn a_route_without_host_names_pushes_out_no_older_one() {
     assert_eq!(Vec::from_iter(losers.map(|it| &*it.namespace)), ["younger"]);
 }
 
+/// A Gateway that admits all sets, and its class.
+fn open_gateway(listeners: &Value) -> Vec<Value> {
+    let mut values = objects_of("http");
+    values.retain(|it| it["kind"] == "GatewayClass" || it["kind"] == "Service");
+    let spec = json!({"gatewayClassName": "cilium", "allowedListeners": {"namespaces": {"from": "All"}}, "listeners": listeners});
+    values.push(of_api("Gateway", "default", "open", &spec));
+    values
+}
+
+fn of_api(kind: &str, namespace: &str, name: &str, spec: &Value) -> Value {
+    json!({"apiVersion": "gateway.networking.k8s.io/v1", "kind": kind, "metadata": {"namespace": namespace, "name": name}, "spec": spec})
+}
+
+fn set(namespace: &str, name: &str, listeners: impl Iterator<Item = Value>) -> Value {
+    let spec = json!({"parentRef": {"namespace": "default", "name": "open"}, "listeners": Vec::from_iter(listeners)});
+    of_api("ListenerSet", namespace, name, &spec)
+}
+
+fn plain(port: u16) -> Value {
+    json!({"name": format!("at-{port}"), "port": port, "protocol": "HTTP"})
+}
+
+fn with_status<'a>(plan: &'a gateway::Plan, part: &str) -> BTreeSet<&'a str> {
+    plan.statuses.iter().filter(|it| it.value.to_string().contains(part)).map(|it| &*it.namespace).collect()
+}
+
+#[test]
+fn sets_with_many_listeners_or_certificates_push_out_no_other_namespace() {
+    let certified = |number: u16| {
+        let tls = json!({"certificateRefs": Vec::from_iter((0..32).map(|it| json!({"name": format!("c{it}")})))});
+        json!({"name": format!("h{number}"), "hostname": format!("h{number}.test"), "port": 443, "protocol": "HTTPS", "tls": tls})
+    };
+    let many = (0..5).map(|at| set("older", &format!("s{at}"), (1..=51).map(|it| plain(1000 + 100 * at + it))));
+    for greedy in [many.collect(), vec![set("older", "s", (0..20).map(certified))]] {
+        let values =
+            [open_gateway(&json!([plain(80)])), greedy, vec![set("younger", "s", [plain(81)].into_iter())]].concat();
+        assert_eq!(with_status(&plan_of(&values, &options(|_| {})).0, "256 listeners"), ["older"].into());
+    }
+}
+
+#[test]
+fn the_routes_of_a_set_have_a_limit_for_all_its_ports_together() {
+    let path =
+        |it| json!({"path": {"type": "RegularExpression", "value": format!("/{it}/[^/]{{1,255}}/[^/]{{1,255}}")}});
+    let rules = json!([{"matches": Vec::from_iter((0..64).map(path))}]);
+    let route = of_api(
+        "HTTPRoute",
+        "guest",
+        "r",
+        &json!({"parentRefs": [{"kind": "ListenerSet", "name": "s"}], "rules": rules}),
+    );
+    for (ports, losers) in [(8, &[][..]), (64, &["guest"])] {
+        let values = [
+            open_gateway(&json!([plain(80)])),
+            vec![set("guest", "s", (1000..1000 + ports).map(plain)), route.clone()],
+        ]
+        .concat();
+        let first = plan_of(&values, &options(|_| {})).0;
+        assert_eq!(Vec::from_iter(with_status(&first, "Gateways of others")), losers);
+        assert_eq!(
+            Vec::from_iter(with_status(&plan_after(first, &values, &options(|_| {})).0, "Gateways of others")),
+            losers
+        );
+    }
+}
+
+#[test]
+fn a_gateway_takes_no_port_of_the_nodes_from_an_ingress() {
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let ingress = json!({
+        "apiVersion": "networking.k8s.io/v1", "kind": "Ingress", "metadata": {"namespace": "a", "name": "web", "creationTimestamp": "2020-01-01T00:00:00Z"},
+        "spec": {"ingressClassName": "cilium", "defaultBackend": backend},
+    });
+    let mut values = [vec![ingress], open_gateway(&json!([plain(8080)]))].concat();
+    values.last_mut().unwrap()["metadata"]["creationTimestamp"] = "2021-01-01T00:00:00Z".into();
+    let mut options = options(|it| it.gateway_api_hostnetwork_enabled = true);
+    let gateway = options.gateway.as_mut().unwrap();
+    (gateway.enable_ingress_controller, gateway.ingress_hostnetwork_enabled) = (true, true);
+    let plan = plan_of(&values, &options).0;
+    assert_eq!(with_status(&plan, "8080 of the nodes is for the Ingress a/web"), ["default"].into());
+    assert!(plan.problems.is_empty());
+}
+
 /// Otherwise a tenant could take the Gateway beyond the limit of its namespace, and so close it for all.
 #[test]
 fn a_gateway_is_not_charged_for_the_routes_of_other_namespaces() {

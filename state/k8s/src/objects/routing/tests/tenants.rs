@@ -223,3 +223,38 @@ fn rules_without_a_host_are_not_copied_for_each_wildcard() {
     assert!(answer(made, "x.two.test", "/a").starts_with("b:"));
     assert!(answer(made, "x.y.one.test", "/everywhere").starts_with("a:"));
 }
+
+#[test]
+fn a_port_of_the_nodes_stays_with_its_holder_and_goes_to_the_oldest() {
+    let on_host = options(|it| it.ingress_hostnetwork_enabled = true);
+    let with = |namespace, mode: &str, created: &str| {
+        let mut object = of(namespace, "shop.test", None);
+        object["metadata"]["annotations"]["ingress.cilium.io/loadbalancer-mode"] = mode.into();
+        object["metadata"]["creationTimestamp"] = format!("{created}-01-01T00:00:00Z").into();
+        object
+    };
+    assert_eq!(losers(&plan(&[with("a", "dedicated", "2020"), with("b", "shared", "2021")], &on_host)), ["b"]);
+
+    let mut operator = gateway::Plan::default();
+    let served = plan(&[with("b", "dedicated", "2021")], &on_host);
+    operator.holders = Some(gateway::Holders::in_objects(served.objects.iter().map(|object| &**object)));
+    let both = [with("a", "dedicated", "2020"), with("b", "dedicated", "2021")];
+    let next = plan_after(operator, &both, &on_host);
+    assert_eq!(losers(&next), ["a"]);
+    assert_eq!(losers(&plan_after(next, &both, &on_host)), ["a"]);
+}
+
+/// Regression: the check for newer defaults took the field out, and all that came after it.
+#[test]
+fn older_defaults_serve_an_unlisted_field_as_it_is() {
+    let cluster = json!({
+        "@type": xds::Kind::Cluster.url(), "name": "web", "ring_hash_lb_config": {"minimum_ring_size": 100_000}, "type": "EDS",
+    });
+    let object = json!({
+        "apiVersion": "cilium.io/v2", "kind": "CiliumEnvoyConfig", "metadata": {"namespace": "a", "name": "web"}, "spec": {"resources": [cluster]},
+    });
+    let older = ParseOptions { defaults: model::Defaults::V0_3, ..shared() };
+    let crate::Verdict::Taken(taken, _) = verdict(&object, &older) else { panic!("it is refused") };
+    let crate::Object::Routing(row) = *taken else { panic!("it is no configuration") };
+    assert_eq!(serde_json::from_str::<Value>(&row.config().unwrap().resources).unwrap(), json!([cluster]));
+}
