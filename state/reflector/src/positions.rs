@@ -15,7 +15,7 @@ use crate::Freshness;
 
 const NAME: &str = "store-positions";
 const FILE: &str = "store-positions.snap";
-/// How soon a store that is new is saved.
+/// How soon a store is saved that is new, or has doubled its revision.
 const LOOK: Duration = Duration::from_millis(500);
 /// How soon a later revision is saved, as for the rows.
 const INTERVAL: Duration = Duration::from_secs(10);
@@ -40,7 +40,7 @@ async fn save_loop(path: PathBuf, freshness: Freshness, mut saved: Positions) {
         runtime::sleep(LOOK).await;
         let positions = freshness.positions();
         let is_due = runtime::now() >= saved_at + INTERVAL;
-        if positions == saved || !is_due && are_of_the_same_stores(&positions, &saved) {
+        if positions == saved || !is_due && are_near(&positions, &saved) {
             continue;
         }
         let (path, records) = (path.clone(), records(&positions));
@@ -56,8 +56,10 @@ async fn save_loop(path: PathBuf, freshness: Freshness, mut saved: Positions) {
     }
 }
 
-fn are_of_the_same_stores(now: &Positions, before: &Positions) -> bool {
-    now.iter().all(|(cluster, now)| before.get(cluster).is_some_and(|before| is_same_store(*now, *before)))
+/// A wiped store reaches a young store's first revisions at once, so those tell nothing.
+fn are_near(now: &Positions, before: &Positions) -> bool {
+    let is_near = |now: Header, before: Header| is_same_store(now, before) && now.revision / 2 < before.revision;
+    now.iter().all(|(cluster, now)| before.get(cluster).is_some_and(|before| is_near(*now, *before)))
 }
 
 /// A wiped etcd has its former cluster id, so the revision counts too.

@@ -81,6 +81,24 @@ async fn rows_stay_until_their_writer_is_back_also_through_a_second_restart() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn a_short_run_at_a_young_store_knows_that_store_too() {
+    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    run(&fake, folder.path(), async |bench| {
+        sleep(Duration::from_secs(1)).await;
+        for (key, value) in KEYS.into_iter().cycle().take(30) {
+            bench.put(key, value).await;
+        }
+        sleep(Duration::from_secs(1)).await;
+    })
+    .await;
+    fake.wipe(true);
+    for _ in 0..5 {
+        fake.put("cilium/.heartbeat".into(), "now".into(), None).await.unwrap();
+    }
+    run(&fake, folder.path(), async |bench| check(bench, [1, 1, 1], 3).await).await;
+}
+
+#[tokio::test(start_paused = true)]
 async fn what_the_nodes_do_not_write_again_leaves_soon_after_they_are_back() {
     let (fake, folder) = after_a_first_run().await;
     fake.wipe(true);
