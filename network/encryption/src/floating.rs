@@ -12,10 +12,16 @@ use crate::peer::Peer;
 /// The addresses beside the node's internal ones that its record lacks. `held` are all that it has, each with its device.
 pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
     let internal: BTreeSet<IpAddr> = own.ips(AddressKind::InternalIp).collect();
-    let place = |(device, ip): &(u32, IpAddr)| (*device, ip.is_ipv4());
-    let cards: BTreeSet<_> = held.iter().filter(|(_, ip)| internal.contains(ip)).map(place).collect();
-    let beside = held.iter().filter(|address| cards.contains(&place(address))).map(|(_, ip)| *ip);
-    beside.filter(|ip| own.addresses.iter().all(|recorded| recorded.ip != *ip)).collect()
+    let cards: BTreeSet<u32> = held.iter().filter(|(_, ip)| internal.contains(ip)).map(|(card, _)| *card).collect();
+    let beside = held.iter().filter(|(card, _)| cards.contains(card)).map(|(_, ip)| *ip);
+    let served = beside.filter(|ip| has_family(own, ip.is_ipv6()) && !ip.is_loopback());
+    served.filter(|ip| own.addresses.iter().all(|recorded| recorded.ip != *ip)).collect()
+}
+
+/// Whether the node or its pods have addresses of a family. The record may lack one for the node itself.
+pub(crate) fn has_family(own: &Node, is_ipv6: bool) -> bool {
+    let mut addresses = own.ips(AddressKind::InternalIp).chain(own.ips(AddressKind::CiliumInternalIp));
+    addresses.any(|ip| ip.is_ipv6() == is_ipv6)
 }
 
 /// What to publish after `before`. A new address is later than any other node has it, whatever the clocks say.
@@ -75,6 +81,16 @@ mod tests {
         let mut node = node("east", number, Some("pods"));
         node.annotations.insert(FloatingAddress::ANNOTATION.to_owned(), claimed.to_owned());
         Peer::new(&config, &config.own, Arc::new(node), None)
+    }
+
+    #[test]
+    fn an_address_of_the_pods_family_floats_even_if_the_node_has_recorded_none() {
+        let ip = |text: &str| text.parse::<IpAddr>().unwrap();
+        let held = [(2, ip("192.0.2.1")), (2, ip("fd77::1")), (2, ip("127.0.0.1")), (3, ip("fd78::1"))];
+        let mut own = node("east", 1, None);
+        assert!(of_own(&own, &held).is_empty());
+        own.addresses.push(model::NodeAddress { kind: AddressKind::CiliumInternalIp, ip: ip("fd00::1") });
+        assert_eq!(of_own(&own, &held), [ip("fd77::1")].into());
     }
 
     #[test]

@@ -14,7 +14,7 @@ use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
 use crate::kernel_rows::KernelRows;
 use crate::reconciler::Round;
-use crate::{Config, net, store_ports};
+use crate::{Config, floating, net, store_ports};
 
 /// The addresses of nodes, for the tunnel and for what pods send them. Its default route takes unknown nodes.
 const NODES: u32 = 2054;
@@ -74,7 +74,7 @@ impl Routes {
     }
 }
 
-/// The source that peers accept for IPv4, and for IPv6.
+/// The source that peers accept for IPv4, and for IPv6. Without one the kernel chooses, and finds a floating address.
 fn sources(config: &Config, own: &Node) -> [Option<IpAddr>; 2] {
     let routers = own.ips(AddressKind::CiliumInternalIp).filter(|_| config.datapath.native_routing);
     let all: Vec<_> = own.ips(AddressKind::InternalIp).chain(routers).collect();
@@ -90,9 +90,13 @@ fn clear_ports<'a>(config: &'a Config, round: &'a Round<'_>) -> impl Iterator<It
 fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTreeMap<(u32, IpNet), NextHop> {
     let (sources, mut routes) = (sources(config, round.own), BTreeMap::new());
     let mut add = |table, destination: IpNet, device: Option<u32>| {
-        let Some(source) = sources[usize::from(destination.addr().is_ipv6())] else { return };
+        let is_ipv6 = destination.addr().is_ipv6();
+        if !floating::has_family(round.own, is_ipv6) {
+            return;
+        }
+        let source = sources[usize::from(is_ipv6)];
         match device {
-            Some(index) => _ = routes.insert((table, destination), NextHop::Device { index, source: Some(source) }),
+            Some(index) => _ = routes.insert((table, destination), NextHop::Device { index, source }),
             // Of two records with one address, the one that encrypts counts.
             None => _ = routes.entry((table, destination)).or_insert(NextHop::Throw),
         }
@@ -125,7 +129,7 @@ fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTr
 fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
     let own = round.own;
     let (datapath, mut rules) = (&config.datapath, Vec::new());
-    for is_ipv6 in sources(config, own).into_iter().flatten().map(|source| source.is_ipv6()) {
+    for is_ipv6 in [false, true].into_iter().filter(|is_ipv6| floating::has_family(own, *is_ipv6)) {
         let rule =
             |place: u32, target| Rule { priority: PRIORITIES.start() + place, is_ipv6, target, ..Rule::default() };
         if datapath.uses_tunnel() {
