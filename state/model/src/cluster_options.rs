@@ -29,7 +29,8 @@ const OF_ENCRYPTION: [(&str, &str); 10] = [
     ("encryption-clear-addresses", ""),
     (CLEAR_CLUSTERS, ""),
 ];
-const OTHERS: [(&str, &str); 3] = [(PROTOCOL, "vxlan"), (PORT, "0"), (AUTHENTICATION, "false")];
+const OTHERS: [(&str, &str); 4] =
+    [(PROTOCOL, "vxlan"), (PORT, "0"), (AUTHENTICATION, "false"), ("mesh-auth-mutual-listener-port", "4250")];
 
 const MAX_TEXT: usize = 16 << 10;
 
@@ -234,6 +235,7 @@ mod tests {
         assert_eq!(options("enable-ipsec=false tunnel-port=8472 mtu=9000").to_string(), "");
         assert_eq!(options("tunnel-protocol=geneve tunnel-port=6081").to_string(), "tunnel-protocol=geneve");
         assert!(options("mesh-auth-mutual-enabled=true").has_mutual_authentication());
+        assert_eq!(options("mesh-auth-mutual-listener-port=4251").iter().count(), 1);
         assert_eq!("tunnel-port=1\"x".parse::<ClusterOptions>(), Err(InvalidClusterOptions));
     }
 
