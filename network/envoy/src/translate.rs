@@ -9,7 +9,7 @@ mod routes;
 mod side_calls;
 mod tls;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
 
 use model::{Direction, Families, ListenerRef, SecretCopies};
@@ -68,6 +68,8 @@ pub(crate) struct Translation<'a> {
     pub(crate) problems: Vec<String>,
     /// About how much of Envoy's memory the Secrets and the copy of a named listener take.
     pub(crate) referenced_bytes: usize,
+    /// The resources of Secrets that have passed their checks, with the memory for each use.
+    checked: BTreeMap<String, usize>,
 }
 
 /// The resources that belong to no listener for policy.
@@ -108,6 +110,7 @@ impl<'a> Translation<'a> {
             refused,
             problems,
             referenced_bytes: 0,
+            checked: BTreeMap::new(),
         }
     }
 

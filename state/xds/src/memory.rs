@@ -8,12 +8,14 @@ use crate::allowed::number;
 use crate::{Checked, Kind};
 
 /// More than it takes, so that the limit for a namespace also leaves ports to others.
-const LISTENER: usize = 128 << 10;
+pub const PER_LISTENER: usize = 128 << 10;
 const CLUSTER: usize = 32 << 10;
 pub const PER_BYTE_OF_JSON: usize = 10;
 /// Each context of TLS parses the authorities that it trusts for itself.
 pub const PER_BYTE_OF_AUTHORITIES: usize = 4;
-/// The bytes of those of a system.
+pub const PER_BYTE_OF_CHAIN: usize = 2;
+const TLS_CONTEXT: usize = 16 << 10;
+/// The bytes of the authorities of a system.
 const SYSTEM_AUTHORITIES: usize = 220 << 10;
 const PER_INSTRUCTION: usize = 18;
 const RING_ENTRY: usize = 40;
@@ -28,34 +30,59 @@ pub fn memory_of(Checked { resources, expressions, .. }: &Checked, json_len: usi
     let secrets: BTreeMap<_, _> = of_kind(Kind::Secret).filter_map(|it| Some((it["name"].as_str()?, it))).collect();
     let secret = |name: &str| secrets.get(name).copied();
     let clusters = of_kind(Kind::Cluster).map(|cluster| memory_of_cluster(cluster, &secret));
-    let chains = of_kind(Kind::Listener).flat_map(|listener| listener["filter_chains"].as_array()).flatten();
-    let clusters = clusters.chain(chains.map(|chain| authorities(chain, &secret)));
+    let clusters = clusters.chain(of_kind(Kind::Listener).map(|listener| memory_of_tls(listener, &secret)));
     let listeners = of_kind(Kind::Listener).count();
     // Each listener gets a copy of the routes that it names.
     let copied: usize = of_kind(Kind::Routes).filter(|_| listeners > 1).map(|table| table.to_string().len()).sum();
     let text = json_len + copied * listeners.saturating_sub(1);
     let copies = if copied > 0 { listeners } else { 1 };
     let compiled = expressions.saturating_mul(PER_INSTRUCTION * copies);
-    clusters.chain([compiled]).fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * LISTENER)
+    clusters.chain([compiled]).fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * PER_LISTENER)
 }
 
 /// In bytes, without its text. `secret` finds the resource of that kind with a name.
 pub fn memory_of_cluster<'a>(cluster: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
-    table(cluster).saturating_add(CLUSTER + authorities(cluster, secret))
+    table(cluster).saturating_add(CLUSTER + memory_of_tls(cluster, secret))
 }
 
-/// For a cluster or a chain. Those in a Secret of Kubernetes are known only on the node, which counts them.
-fn authorities<'a>(owner: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
-    let common = &owner["transport_socket"]["typed_config"]["common_tls_context"];
-    let combined = &common["combined_validation_context"];
-    let named =
-        [common, combined].map(|it| it["validation_context_sds_secret_config"]["name"].as_str().and_then(secret));
-    let contexts = named.into_iter().flatten().chain([common]).map(|it| &it["validation_context"]);
-    let bytes = |context: &Value| match &context["trusted_ca"] {
-        source if source["filename"].is_string() => SYSTEM_AUTHORITIES,
-        source => source["inline_string"].as_str().or(source["inline_bytes"].as_str()).map_or(0, str::len),
+/// Of all contexts of TLS at any depth. What they have from a Secret of Kubernetes is known only on the node, which counts it.
+pub fn memory_of_tls<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
+    let of_field = |(name, inner): (&String, &Value)| match name.as_str() {
+        "common_tls_context" => TLS_CONTEXT + parsed(inner, secret),
+        _ => memory_of_tls(inner, secret),
     };
-    contexts.chain([&combined["default_validation_context"]]).map(bytes).sum::<usize>() * PER_BYTE_OF_AUTHORITIES
+    match value {
+        Value::Object(fields) => fields.iter().map(of_field).sum(),
+        Value::Array(items) => items.iter().map(|item| memory_of_tls(item, secret)).sum(),
+        _ => 0,
+    }
+}
+
+/// What a context parses for itself.
+fn parsed<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
+    let named = |config: &Value| config["name"].as_str().and_then(secret).map_or(0, |found| parsed(found, &no_secret));
+    let of_field = |(name, inner): (&String, &Value)| match name.as_str() {
+        "trusted_ca" if inner["filename"].is_string() => SYSTEM_AUTHORITIES * PER_BYTE_OF_AUTHORITIES,
+        "trusted_ca" | "crl" => inline_bytes(inner) * PER_BYTE_OF_AUTHORITIES,
+        "certificate_chain" => inline_bytes(inner) * PER_BYTE_OF_CHAIN,
+        "validation_context_sds_secret_config" => named(inner),
+        "tls_certificate_sds_secret_configs" => inner.as_array().into_iter().flatten().map(named).sum(),
+        _ => parsed(inner, secret),
+    };
+    match value {
+        Value::Object(fields) => fields.iter().map(of_field).sum(),
+        Value::Array(items) => items.iter().map(|item| parsed(item, secret)).sum(),
+        _ => 0,
+    }
+}
+
+/// A Secret names no further one.
+fn no_secret(_: &str) -> Option<&'static Value> {
+    None
+}
+
+fn inline_bytes(source: &Value) -> usize {
+    source["inline_string"].as_str().or(source["inline_bytes"].as_str()).map_or(0, str::len)
 }
 
 fn table(cluster: &Value) -> usize {
@@ -83,6 +110,21 @@ mod tests {
         let cluster = json!({"transport_socket": {"typed_config": {"common_tls_context": trusted}}});
         let bytes = memory_of_cluster(&cluster, &|_| None);
         assert!((800_000..1_000_000).contains(&bytes), "{bytes}");
+    }
+
+    #[test]
+    fn a_context_pays_wherever_it_stands_for_all_that_it_parses() {
+        let large = json!({"inline_string": "x".repeat(100_000)});
+        let secret = json!({"tls_certificate": {"certificate_chain": large}});
+        for context in [
+            json!({"validation_context": {"trusted_ca": large}}),
+            json!({"combined_validation_context": {"default_validation_context": {"crl": large}}}),
+            json!({"tls_certificate_sds_secret_configs": [{"name": "own"}]}),
+        ] {
+            let socket = json!({"typed_config": {"common_tls_context": context}});
+            let listener = json!({"default_filter_chain": {"transport_socket": socket}});
+            assert!(memory_of_tls(&listener, &|_| Some(&secret)) > 200_000);
+        }
     }
 
     /// Envoy grew by 2.8 MiB for the two copies of such an object.

@@ -6,7 +6,7 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{CertificateError, Purpose};
-use model::{EnvoyConfigName, SecretName, TlsSecret};
+use model::{EnvoyConfig, EnvoyConfigName, SecretName, TlsSecret};
 use serde_json::{Value, json};
 
 use super::{Translation, clusters, filter};
@@ -16,6 +16,8 @@ use crate::resource::{Kind, Resource, digest};
 const CA: &str = "ca.crt";
 /// Envoy adds no longer value to a request.
 const MAX_HEADER_BYTES: usize = 16_384;
+/// Each use of a chain costs memory, also in objects that namespaces share.
+const MAX_CHAIN_BYTES: usize = 32 << 10;
 
 /// No client trusts it, and none asks for its name.
 static STAND_IN: LazyLock<Option<CertifiedKey>> = LazyLock::new(|| {
@@ -62,13 +64,20 @@ impl Translation<'_> {
     /// The name of the resource for a Secret that a CiliumEnvoyConfig names.
     pub(super) fn tls_secret(
         &mut self,
-        config: &EnvoyConfigName,
+        config: &EnvoyConfig,
         name: &SecretName,
         is_certificate: bool,
     ) -> Option<Value> {
-        let secret = self.settings.secret_copies.source_of(config, name);
+        let secret = self.settings.secret_copies.source_of(&config.name, name);
         let tls = TlsSecret { secret, certificate: None, private_key: None, trusted_ca: None };
-        Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
+        let counted = self.referenced_bytes;
+        let mut reference = if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?;
+        // Otherwise the guests of a Gateway or of the shared Ingresses could close it for all. Their planner has bounded them.
+        let is_planned = config.name.namespace.is_empty() && !config.tenant.is_empty();
+        if is_planned && name.namespace != config.tenant {
+            self.referenced_bytes = counted;
+        }
+        Some(reference["name"].take())
     }
 
     /// Takes the place of one of several certificates while it cannot be used, so that the others' connections go on.
@@ -94,28 +103,62 @@ impl Translation<'_> {
 
     fn certificate(&mut self, tls: &TlsSecret) -> Option<Value> {
         let keys = [tls.certificate.as_deref().unwrap_or("tls.crt"), tls.private_key.as_deref().unwrap_or("tls.key")];
+        let name = self.name_of(&tls.secret, &keys.join("+"));
+        if let Some(known) = self.use_again(&name) {
+            return Some(known);
+        }
         let [chain, key] = keys.map(|key| self.value(&tls.secret, Some(key)));
         let (chain, key) = (chain?, key?);
+        let is_enforced = self.settings.namespace_limit.is_enforced;
+        // The alarm for a rule's problem says that it allows nothing.
+        if chain.len() > MAX_CHAIN_BYTES && (is_enforced || !self.is_of_rule()) {
+            let result = if is_enforced { "cannot use" } else { "newer defaults will not use" };
+            self.problems.push(format!(
+                "{result} the Secret {}: {} has more than {MAX_CHAIN_BYTES} bytes, so keep only the certificate and its issuers",
+                tls.secret, keys[0]
+            ));
+            if is_enforced {
+                return None;
+            }
+        }
         let [chain_text, key_text] = [&chain, &key].map(|bytes| String::from_utf8_lossy(bytes));
         let checked = certificates::check_pair((keys[0].as_ref(), &chain_text), (keys[1].as_ref(), &key_text));
         self.take_if_usable(&tls.secret, checked)?;
         let fields = json!({"tls_certificate": {"certificate_chain": inline(&chain), "private_key": inline(&key)}});
-        self.secret(&tls.secret, &keys.join("+"), fields)
+        self.secret(&tls.secret, &keys.join("+"), fields)?;
+        self.checked.insert(name.clone(), chain.len() * xds::PER_BYTE_OF_CHAIN);
+        self.use_again(&name)
     }
 
     fn authority(&mut self, tls: &TlsSecret) -> Option<Value> {
         let key = tls.trusted_ca.as_deref().unwrap_or(CA);
+        let name = self.name_of(&tls.secret, key);
+        if let Some(known) = self.use_again(&name) {
+            return Some(known);
+        }
         let bundle = self.value(&tls.secret, Some(key))?;
         let checked = certificates::check_bundle(key.as_ref(), &String::from_utf8_lossy(&bundle));
         self.take_if_usable(&tls.secret, checked)?;
-        self.referenced_bytes += bundle.len() * xds::PER_BYTE_OF_AUTHORITIES;
         let fields = json!({"validation_context": {"trusted_ca": inline(&bundle)}});
-        self.secret(&tls.secret, key, fields)
+        self.secret(&tls.secret, key, fields)?;
+        self.checked.insert(name.clone(), bundle.len() * xds::PER_BYTE_OF_AUTHORITIES);
+        self.use_again(&name)
+    }
+
+    fn name_of(&self, secret: &SecretName, keys: &str) -> String {
+        format!("{}/{secret}/{keys}", self.name)
+    }
+
+    /// Counts one more use of a Secret that has its resource, and returns the reference to it.
+    fn use_again(&mut self, name: &str) -> Option<Value> {
+        let is_there = || self.resources.iter().any(|known| known.key.0 == Kind::Secret && known.key.1 == name);
+        self.referenced_bytes += *self.checked.get(name).filter(|_| is_there())?;
+        Some(json!({"name": name, "sds_config": from_agent()}))
     }
 
     /// It is a resource of its own, so that a renewal closes no connection.
     fn secret(&mut self, secret: &SecretName, keys: &str, fields: Value) -> Option<Value> {
-        let name = format!("{}/{secret}/{keys}", self.name);
+        let name = self.name_of(secret, keys);
         let resource = Resource::new(Kind::Secret, &name, fields);
         if let Some(why) = self.unusable.reason(&resource) {
             self.problems.push(format!("cannot use the Secret {secret}, which Envoy refuses: {why}"));

@@ -72,6 +72,11 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let login = asks("eu.shop.example", "/login")?;
     ensure!(login.starts_with("near"), "another namespace has taken a path: {login}");
     cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
+    objects.push(of_other(secret("long", &chain.repeat(100), &key)));
+    objects.push(of_other(shared("long", "long.example", "long.example", "long")));
+    file.change(&objects)?;
+    cluster.shows("statedb show alarms", "cannot use the Secret other/long: tls.crt has more than")?;
+    objects.truncate(objects.len() - 2);
     objects.push(of_other(with_bytes_left_over()?));
     objects.push(of_other(shared("odd", "odd.example", "odd.example", "odd")));
     file.change(&objects)?;
