@@ -22,6 +22,9 @@ pub const MARK: u32 = Mark::PROXY.0;
 pub const UPSTREAM_MARKS: [u32; 2] = [Mark::UPSTREAM.0, Mark::UPSTREAM_OF_RULE.0];
 /// The ports from which the DNS proxy may ask servers.
 pub const SOURCE_PORTS: RangeInclusive<u16> = PROXY_LOWEST_PORT..=u16::MAX;
+
+const _: () =
+    assert!(model::ENVOYS_OWN_PORTS.start == LISTENER_PORTS.start && model::ENVOYS_OWN_PORTS.end == CONFIG_PORTS.end);
 /// Our table of nftables.
 pub(crate) const TABLE: &str = "causeway_proxy";
 

@@ -80,18 +80,18 @@ pub(crate) fn add(
     mut objects: Vec<&Object>,
     lookup: &dyn Lookup,
     options: &Options,
-    host_ports: &mut HostPorts,
+    host_ports: &mut HostPorts<'_>,
 ) {
     // Where two want the same, the older one gets it.
     objects.sort_by_key(|it| (&it.meta.created, &it.meta.namespace, &it.meta.name, it.meta.kind));
     let references = References::new(&objects, lookup);
     let classes = class::accept(&objects, options, &mut plan.statuses);
-    let mut gateways = gateways::collect(&objects, &classes, &references, options);
+    plan.guests = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces).then(Default::default);
+    let mut gateways = gateways::collect(plan, &objects, &classes, &references, options);
     if options.gateway_api_hostnetwork_enabled {
         gateways.iter().for_each(|gateway| gateway.claim_host_ports(host_ports));
         gateways.iter_mut().for_each(|gateway| gateway.take_host_ports(host_ports));
     }
-    plan.guests = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces).then(Default::default);
     let mut routes = attach::all(&objects, &mut gateways, &references);
     for gateway in &gateways {
         gateway.add_objects(plan, &mut routes, &references, options);

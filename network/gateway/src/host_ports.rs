@@ -2,45 +2,87 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use model::NewDefault;
 use serde_json::Value;
 
-/// Ports, each with the name of the clusterwide object that listens there.
-pub(crate) type Held = BTreeSet<(u16, String)>;
+use crate::{Options, api};
 
-#[derive(Default)]
-pub(crate) struct HostPorts {
-    held: Held,
+/// A port at which a clusterwide object listens.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct Held {
+    port: u16,
+    object: String,
+    /// The value of [`api::OWNER`].
+    pub(crate) gateway: Option<String>,
+}
+
+#[derive(Clone)]
+pub(crate) struct HostPorts<'a> {
+    held: &'a BTreeSet<Held>,
+    /// Where each node plans by itself, only age may count, so that all come to the same result.
+    holders_go_first: bool,
+    refuses_envoys_own: bool,
     winners: BTreeMap<u16, Claim>,
 }
 
 /// The least one wins.
-#[derive(PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Claim {
     is_new: bool,
     created: String,
     who: String,
 }
 
-pub(crate) fn held_by(object: &Value) -> Option<(u16, String)> {
-    Some((xds::host_port(&object["spec"]["resources"][0])?, object["metadata"]["name"].as_str()?.to_owned()))
+impl Held {
+    pub(crate) fn by(object: &Value) -> Option<Self> {
+        Some(Self {
+            port: xds::host_port(&object["spec"]["resources"][0])?,
+            object: object["metadata"]["name"].as_str()?.to_owned(),
+            gateway: object["metadata"]["annotations"][api::OWNER].as_str().map(str::to_owned),
+        })
+    }
 }
 
-impl HostPorts {
-    pub(crate) fn new(held: Held) -> Self {
-        Self { held, winners: BTreeMap::new() }
+/// Whether Ingresses and Gateways compete for ports: not if their labels exclude each other, nor with older defaults.
+pub(crate) fn are_shared(options: &Options) -> bool {
+    let of_gateways = &options.api.gateway_api_hostnetwork_nodelabelselector;
+    let excludes =
+        |(key, value): &(String, String)| of_gateways.iter().any(|other| other.0 == *key && other.1 != *value);
+    options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces)
+        && !options.ingress_hostnetwork_nodelabelselector.iter().any(excludes)
+}
+
+impl<'a> HostPorts<'a> {
+    pub(crate) fn new(held: &'a BTreeSet<Held>, holders_go_first: bool, options: &Options) -> Self {
+        let refuses_envoys_own = options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
+        Self { held, holders_go_first, refuses_envoys_own, winners: BTreeMap::new() }
     }
 
     /// `who` names the claimant in messages, and `object` is what would listen for it.
     pub(crate) fn claim(&mut self, port: u16, who: String, created: &str, object: &str) {
-        let claim = Claim { is_new: !self.held.contains(&(port, object.to_owned())), created: created.to_owned(), who };
-        if self.winners.get(&port).is_none_or(|winner| claim < *winner) {
-            self.winners.insert(port, claim);
+        let first = Held { port, object: object.to_owned(), gateway: None };
+        let is_held = self.held.range(first..).next().is_some_and(|held| held.port == port && held.object == object);
+        self.add(port, Claim { is_new: !(is_held && self.holders_go_first), created: created.to_owned(), who });
+    }
+
+    /// The objects of this Gateway stay as they are, and so listen where they did.
+    pub(crate) fn keep(&mut self, gateway: &str, who: &str) {
+        for held in self.held.iter().filter(|held| held.gateway.as_deref() == Some(gateway)) {
+            self.add(held.port, Claim { is_new: false, created: String::new(), who: who.to_owned() });
         }
     }
 
     /// Who else has the port. Ask only after all claims.
     pub(crate) fn other_user(&self, port: u16, who: &str) -> Option<&str> {
+        let is_envoys = self.refuses_envoys_own && model::ENVOYS_OWN_PORTS.contains(&port);
+        let envoy = is_envoys.then_some("Envoy's own listeners, as are all from 10000 to 29999");
         let winner = self.winners.get(&port).map(|winner| winner.who.as_str());
-        model::node_service_at(port).or(winner.filter(|winner| *winner != who))
+        model::node_service_at(port).or(envoy).or(winner.filter(|winner| *winner != who))
+    }
+
+    fn add(&mut self, port: u16, claim: Claim) {
+        if self.winners.get(&port).is_none_or(|winner| claim < *winner) {
+            self.winners.insert(port, claim);
+        }
     }
 }

@@ -27,7 +27,7 @@ const HOST_PORT: u16 = 8080;
 const NO_ROOM: &str = "it is not served, because other Ingresses fill the shared object: make it dedicated";
 
 /// Where two Ingresses want the same, the older one gets it.
-pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports: &mut HostPorts) {
+pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports: &mut HostPorts<'_>) {
     // With older defaults the shared Ingresses go before all others.
     let has_age = |ingress: &Ingress| !is_shared(ingress, options) || options.api.defaults.have(NewDefault::HostOwners);
     for ingress in ingresses.iter().filter(|_| options.ingress_hostnetwork_enabled) {
@@ -49,7 +49,7 @@ fn host_port(ingress: &Ingress, options: &Options) -> (u16, String) {
 }
 
 /// Why an Ingress does not get its port of the nodes.
-fn port_problem(ingress: &Ingress, options: &Options, ports: &HostPorts) -> Option<Problem> {
+fn port_problem(ingress: &Ingress, options: &Options, ports: &HostPorts<'_>) -> Option<Problem> {
     let (port, who) = host_port(ingress, options);
     let user = ports.other_user(port, &who).filter(|_| options.ingress_hostnetwork_enabled)?;
     let advice = match is_shared(ingress, options) {
@@ -68,7 +68,7 @@ pub(crate) fn add(
     mut ingresses: Vec<&Ingress>,
     options: &Options,
     own_namespace: &str,
-    ports: &HostPorts,
+    ports: &HostPorts<'_>,
 ) {
     ingresses.sort_by_key(|it| (&it.created, &it.namespace, &it.name));
     let is_on_host = options.ingress_hostnetwork_enabled;

@@ -21,7 +21,7 @@ mod resources;
 use model::Service;
 use tables::{RoutingObject, RoutingSpec};
 
-use self::host_ports::HostPorts;
+use self::host_ports::{Held, HostPorts};
 
 pub use ingress::Holders;
 pub use objects::{MANAGED_BY, OWN_PERCENT, Plan, Problem, SERVICE_LABEL, Served};
@@ -47,13 +47,17 @@ pub fn plan<'a>(
         }
     }
     ingresses.retain(|ingress| ingress.has_class || is_default);
-    let mut host_ports = HostPorts::new(plan.holders.as_ref().map(|it| it.ports.clone()).unwrap_or_default());
-    ingress::claim_host_ports(&ingresses, options, &mut host_ports);
-    api::add(&mut plan, of_gateways, lookup, &options.api, &mut host_ports);
-    ingress::add(&mut plan, ingresses, options, own_namespace, &host_ports);
-    if let Some(holders) = &mut plan.holders {
-        holders.ports = plan.objects.iter().filter_map(|object| host_ports::held_by(object)).collect();
-    }
+    let mut held = earlier.host_ports;
+    held.extend(plan.holders.iter_mut().flat_map(|holders| std::mem::take(&mut holders.ports)));
+    let mut of_ingresses = HostPorts::new(&held, plan.holders.is_some(), options);
+    let mut apart = of_ingresses.clone();
+    ingress::claim_host_ports(&ingresses, options, &mut of_ingresses);
+    let gateways_ports = if host_ports::are_shared(options) { &mut of_ingresses } else { &mut apart };
+    api::add(&mut plan, of_gateways, lookup, &options.api, gateways_ports);
+    ingress::add(&mut plan, ingresses, options, own_namespace, &of_ingresses);
+    held.retain(|port| port.gateway.as_ref().is_some_and(|gateway| plan.kept.contains(gateway)));
+    held.extend(plan.objects.iter().filter_map(|object| Held::by(object)));
+    plan.host_ports = held;
     if options.balances_requests() {
         plan.objects
             .extend(services.filter_map(|service| balancing::config(service, &plan.routed, options)).map(Into::into));

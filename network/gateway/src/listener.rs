@@ -21,6 +21,17 @@ pub(crate) struct Listener {
     /// Its port on the host's network.
     pub(crate) host_port: Option<u16>,
     pub(crate) settings: Settings,
+    pub(crate) of_guests: OfGuests,
+}
+
+/// The part of a listener that the ListenerSets of other namespaces have asked for.
+#[derive(Debug, Clone, Copy, Default, Hash)]
+pub(crate) enum OfGuests {
+    #[default]
+    Nothing,
+    /// Of Envoy's memory.
+    Bytes(usize),
+    All,
 }
 
 #[derive(Debug, Clone, Default, Hash)]

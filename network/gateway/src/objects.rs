@@ -34,6 +34,8 @@ pub struct Plan {
     pub holders: Option<crate::Holders>,
     /// The Gateways whose objects stay as they are.
     pub(crate) kept: BTreeSet<String>,
+    /// The ports of the nodes at which these objects and the kept ones listen.
+    pub(crate) host_ports: BTreeSet<crate::host_ports::Held>,
     /// The ports of Services that routes have as their parent.
     pub(crate) routed: BTreeSet<(ServiceName, u16)>,
     /// `None` if they have no limit.

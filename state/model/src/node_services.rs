@@ -1,6 +1,9 @@
 //! The TCP ports that a node's own services need. Envoy must leave them free, also while such a service is down.
 
-use std::ops::RangeInclusive;
+use std::ops::{Range, RangeInclusive};
+
+/// From these, each agent takes ports for the listeners of rules and Services.
+pub const ENVOYS_OWN_PORTS: Range<u16> = 10_000..30_000;
 
 const PORTS: [(RangeInclusive<u16>, &str); 5] = [
     (10010..=10010, "containerd"),

@@ -12,6 +12,7 @@ use super::references::References;
 use super::spec::{self, ClientValidationMode, FromNamespaces, Parameters};
 use super::status::Fault;
 use super::{GROUP, Meta, Object, Options, Spec, Status, kind};
+use crate::Plan;
 use crate::fair_share::{self, Part};
 use crate::host_ports::HostPorts;
 
@@ -37,6 +38,7 @@ pub(super) struct Gateway<'a> {
 }
 
 pub(super) fn collect<'a>(
+    plan: &mut Plan,
     objects: &[&'a Object],
     classes: &'a Classes<'_>,
     references: &References<'_>,
@@ -55,11 +57,11 @@ pub(super) fn collect<'a>(
         let Spec::Gateway(spec) = spec else { continue };
         let Some(class) = classes.get(&*spec.gateway_class_name) else { continue };
         let mut gateway = Gateway::new(meta, spec, class, references, options);
-        if let Err(fault) = gateway.add_listeners(meta, &spec.listeners, references) {
+        if let Err(fault) = gateway.add_listeners(plan, meta, &spec.listeners, references) {
             gateway.parameters = Err(fault);
         }
         let own_sets = sets.remove(&(&*meta.namespace, &*meta.name)).unwrap_or_default();
-        gateway.add_sets(&own_sets, references, options);
+        gateway.add_sets(plan, &own_sets, references, options);
         gateways.push(gateway);
     }
     gateways
@@ -123,7 +125,13 @@ impl<'a> Gateway<'a> {
     }
 
     /// Where they are too many, the namespace with the most listeners loses its youngest set.
-    fn add_sets(&mut self, sets: &[(&'a Meta, &'a [spec::Listener])], references: &References<'_>, options: &Options) {
+    fn add_sets(
+        &mut self,
+        plan: &mut Plan,
+        sets: &[(&'a Meta, &'a [spec::Listener])],
+        references: &References<'_>,
+        options: &Options,
+    ) {
         let counts_certificates = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
         let weight = |listener: &spec::Listener| match counts_certificates {
             true => listener.tls.certificate_refs.len().div_ceil(CERTIFICATES).max(1),
@@ -141,7 +149,7 @@ impl<'a> Gateway<'a> {
         for (position, ((set, listeners), admitted)) in sets.iter().zip(admitted).enumerate() {
             let added = match left_out.contains(&position) {
                 true => Err(too_many_listeners()),
-                false => admitted.and_then(|()| self.add_listeners(set, listeners, references)),
+                false => admitted.and_then(|()| self.add_listeners(plan, set, listeners, references)),
             };
             self.sets.push((set, added.err()));
         }
@@ -149,6 +157,7 @@ impl<'a> Gateway<'a> {
 
     fn add_listeners(
         &mut self,
+        plan: &mut Plan,
         owner: &'a Meta,
         all: &'a [spec::Listener],
         references: &References<'_>,
@@ -156,12 +165,18 @@ impl<'a> Gateway<'a> {
         if self.listeners.len() + all.len() > MAX_LISTENERS {
             return Err(too_many_listeners());
         }
-        let new = all.iter().map(|it| Entry::new(owner, it, (self.meta, self.spec), references)).collect();
+        let new: Vec<_> = all.iter().map(|it| Entry::new(owner, it, (self.meta, self.spec), references)).collect();
+        if owner.namespace != self.meta.namespace {
+            plan.add_guest_listeners(&owner.namespace, &new)?;
+        }
         listeners::merge(&mut self.listeners, new);
         Ok(())
     }
 
-    pub(super) fn claim_host_ports(&self, ports: &mut HostPorts) {
+    pub(super) fn claim_host_ports(&self, ports: &mut HostPorts<'_>) {
+        if self.parameters.is_err() {
+            ports.keep(&self.owner_name(), &format!("the {}", self.meta));
+        }
         for entry in self.listeners.iter().filter(|entry| entry.mode.is_ok() && entry.port().1 == Protocol::Tcp) {
             ports.claim(
                 entry.port().0,
@@ -172,7 +187,7 @@ impl<'a> Gateway<'a> {
         }
     }
 
-    pub(super) fn take_host_ports(&mut self, ports: &HostPorts) {
+    pub(super) fn take_host_ports(&mut self, ports: &HostPorts<'_>) {
         let who = format!("the {}", self.meta);
         for entry in self.listeners.iter_mut().filter(|entry| entry.mode.is_ok()) {
             let (port, protocol) = entry.port();

@@ -10,6 +10,7 @@ use super::spec::{self, ClientValidationMode, Hostname};
 use super::status::Fault;
 use super::{GROUP, Meta, kind};
 use crate::listener::Termination;
+use crate::resources;
 
 /// Reasons for which a listener is `Conflicted`.
 const CONFLICTS: [&str; 2] = ["ProtocolConflict", "HostnameConflict"];
@@ -142,6 +143,11 @@ impl<'a> Entry<'a> {
 
     pub(super) fn hostname(&self) -> Option<&'a str> {
         self.spec.hostname.as_ref().map(Hostname::as_str)
+    }
+
+    /// What it takes of Envoy's memory to end TLS.
+    pub(super) fn memory_of_tls(&self) -> usize {
+        self.tls.iter().flatten().map(resources::memory_of_termination).sum()
     }
 
     /// Whether Envoy has the clear text, and so may begin TLS to a backend.

@@ -49,8 +49,8 @@ pub(super) fn add(plan: &mut Plan, routes: &mut [Attached<'_>], references: &Ref
                     owner: None,
                 }],
                 tables: vec![RouteTable { name: TABLE.to_owned(), hosts, ..RouteTable::default() }],
-                host_port: None,
                 settings: Settings { is_transparent: true, has_cors: true, ..Settings::default() },
+                ..Listener::default()
             }
         };
         let write = |listener: &Listener| objects::for_listener(&name, listener, (&service, &[port]), &[]);

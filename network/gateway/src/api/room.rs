@@ -9,13 +9,15 @@ use serde_json::Value;
 use tables::NamespaceLimit;
 
 use super::attach::{Attached, Place};
+use super::listeners::Entry;
+use super::status::Fault;
 use crate::Plan;
 use crate::fair_share::{self, MAX_BYTES, Part};
-use crate::listener::Listener;
+use crate::listener::{Listener, OfGuests};
 use crate::objects::Made;
 use crate::resources::{Size, size};
 
-/// What the routes of a namespace may take of Envoy at all Gateways of others. A node cannot leave them out by itself.
+/// What the sets and routes of a namespace may take of Envoy at all Gateways of others. A node cannot leave them out by itself.
 const GUEST_BYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES << 20;
 
 /// What each namespace takes of Envoy's memory at the Gateways of others.
@@ -63,13 +65,29 @@ impl Plan {
             *guests.entry(Arc::clone(&routes[position].meta.namespace)).or_default() += bytes;
         }
         let mut object = write(&listener);
-        note_own_part(&mut object, whole.memory(), guests.values().sum());
+        note_own_part(&mut object, whole.memory(), guests.values().sum(), listener.of_guests);
         let made = Made { hash, object: Arc::new(object), guests };
         self.add_made(&made);
         self.cache.made.extend(left_out.is_empty().then(|| (name.clone(), made)));
         for (positions, why) in reasons {
             positions.into_iter().for_each(|position| routes[position].leave_out(place, port, &why));
         }
+    }
+
+    /// Counts the listeners of a set at another namespace's Gateway.
+    pub(super) fn add_guest_listeners(&mut self, namespace: &Arc<str>, entries: &[Entry<'_>]) -> Result<(), Fault> {
+        let bytes: usize = entries.iter().map(|entry| entry.memory_of_tls().max(xds::PER_LISTENER)).sum();
+        if bytes > self.room_of(namespace) {
+            let why = format!(
+                "the listeners of its namespace would take more than {} MiB of Envoy at Gateways of others: use fewer",
+                GUEST_BYTES >> 20
+            );
+            return Err(Fault::new("Invalid", why));
+        }
+        if let Some(guests) = &mut self.guests {
+            *guests.entry(Arc::clone(namespace)).or_default() += bytes;
+        }
+        Ok(())
     }
 
     fn add_made(&mut self, made: &Made) {
@@ -118,7 +136,12 @@ fn guest_is_full(port: u16) -> String {
 }
 
 /// So that no tenant can take a shared Gateway beyond the limit of its namespace.
-fn note_own_part(object: &mut Value, total: usize, of_guests: usize) {
+fn note_own_part(object: &mut Value, total: usize, of_routes: usize, of_sets: OfGuests) {
+    let of_guests = match of_sets {
+        OfGuests::Nothing => of_routes,
+        OfGuests::Bytes(bytes) => of_routes + bytes,
+        OfGuests::All => usize::MAX,
+    };
     let percent = (100 * total.saturating_sub(of_guests)).div_ceil(total.max(1));
     // Small objects are not worth the note.
     if of_guests > MAX_BYTES / 100 * xds::PER_BYTE_OF_JSON {

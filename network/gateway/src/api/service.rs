@@ -13,7 +13,7 @@ use super::references::References;
 use super::routes::Context;
 use super::spec::Parameters;
 use super::{Options, class, kind};
-use crate::listener::{Listener, Protocol};
+use crate::listener::{Listener, OfGuests, Protocol};
 use crate::{Plan, objects};
 
 /// The label of the Services of Gateways.
@@ -38,6 +38,11 @@ impl Gateway<'_> {
         .ok()
     }
 
+    /// The value of [`OWNER`].
+    pub(super) fn owner_name(&self) -> String {
+        format!("{}/{}", self.meta.namespace, self.meta.name)
+    }
+
     pub(super) fn config_name(&self, (port, transport): (u16, Transport)) -> EnvoyConfigName {
         let (prefix, meta) = (EnvoyConfigName::OF_GATEWAY, self.meta);
         let name = format!("{prefix}{}.{}.{}", meta.namespace, meta.name, port_name(port, transport));
@@ -52,7 +57,7 @@ impl Gateway<'_> {
         options: &Options,
     ) {
         let (meta, mut ports) = (self.meta, BTreeMap::<_, BTreeMap<_, &Entry<'_>>>::new());
-        let owner = format!("{}/{}", meta.namespace, meta.name);
+        let owner = self.owner_name();
         let (Ok(parameters), Some(service)) = (&self.parameters, self.service_name()) else {
             plan.kept.insert(owner);
             return;
@@ -90,11 +95,21 @@ impl Gateway<'_> {
             let build = |routes: &[Attached<'_>], left_out: &BTreeSet<usize>| Listener {
                 host_port: options.gateway_api_hostnetwork_enabled.then_some(port),
                 settings: class::settings(parameters, options),
+                of_guests: self.of_guests(&entries),
                 ..Port { entries: &entries, context, options, routes, left_out }.listener()
             };
             let nodes = &options.gateway_api_hostnetwork_nodelabelselector;
             let write = |listener: &Listener| owned(objects::for_listener(&name, listener, (&service, &[port]), nodes));
             plan.add_port(&name, routes, (Place::Gateway(&meta.namespace, &meta.name), port), build, write);
+        }
+    }
+
+    fn of_guests(&self, entries: &BTreeMap<Option<String>, &Entry<'_>>) -> OfGuests {
+        let of_guests: Vec<_> = entries.values().filter(|entry| entry.owner.namespace != self.meta.namespace).collect();
+        match of_guests.len() {
+            0 => OfGuests::Nothing,
+            count if count == entries.len() => OfGuests::All,
+            _ => OfGuests::Bytes(of_guests.iter().map(|entry| entry.memory_of_tls()).sum()),
         }
     }
 

@@ -99,7 +99,7 @@ impl Hosts {
         let chains: Vec<_> = [plain].into_iter().chain(secure).collect();
         let names = [INSECURE].into_iter().chain(chains.iter().any(|it| it.tls.is_some()).then_some(SECURE));
         let tables = names.map(|name| self.table(name)).collect();
-        Listener { chains, tables, host_port: self.host_port, settings: self.settings.clone() }
+        Listener { chains, tables, host_port: self.host_port, settings: self.settings.clone(), ..Listener::default() }
     }
 
     fn table(&self, name: &str) -> RouteTable {

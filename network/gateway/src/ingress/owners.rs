@@ -6,7 +6,7 @@ use model::Ingress;
 use serde_json::Value;
 
 use super::hosts::{Hosts, Tls, wildcard_of};
-use crate::host_ports;
+use crate::host_ports::Held;
 
 /// Of the owner's Ingress: the namespaces that may add rules for its hosts, or `*`.
 const SHARE: &str = "causeway/share-hosts-with";
@@ -22,7 +22,8 @@ const MAX_WAITING: usize = 200;
 pub struct Holders {
     /// The namespace of each host.
     hosts: BTreeMap<String, String>,
-    pub(crate) ports: host_ports::Held,
+    /// Those of an earlier operator, until the first plan has taken them over.
+    pub(crate) ports: Vec<Held>,
 }
 
 pub(super) struct Owners<'a>(BTreeMap<&'a str, &'a Ingress>);
@@ -35,7 +36,7 @@ impl Holders {
             object["metadata"]["annotations"][HOLDERS].as_str().filter(|_| object["metadata"]["namespace"].is_null())
         };
         let hosts = objects.iter().copied().find_map(noted).and_then(|text| serde_json::from_str(text).ok());
-        Self { hosts: hosts.unwrap_or_default(), ports: objects.into_iter().filter_map(host_ports::held_by).collect() }
+        Self { hosts: hosts.unwrap_or_default(), ports: objects.into_iter().filter_map(Held::by).collect() }
     }
 
     pub(super) fn note_in(&self, object: &mut Value) {

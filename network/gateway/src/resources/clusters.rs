@@ -48,6 +48,10 @@ impl Used {
         json!({"name": name})
     }
 
+    pub(super) fn secret(&self, name: &str) -> Option<&Value> {
+        self.resources.get(&(Kind::Secret, name.to_owned()))
+    }
+
     fn add(&mut self, key: (Kind, String), resource: Value) {
         self.added.push(key.clone());
         self.resources.insert(key, resource);

@@ -8,8 +8,8 @@ use serde_json::Value;
 use xds::Kind;
 
 use super::clusters::Used;
-use super::{chain, routes};
-use crate::listener::{Group, Listener, Route};
+use super::{chain, routes, tls};
+use crate::listener::{Group, Listener, Route, Termination};
 
 /// The bytes of a virtual host beside its routes, and of `spec.backendServices` for a cluster, both without names.
 const OVERHEAD: usize = 50;
@@ -21,8 +21,8 @@ pub(crate) struct Size {
     pub(crate) total: usize,
     /// Routes that one object has and a younger one repeats for its host count for both.
     pub(crate) by_owner: BTreeMap<usize, usize>,
-    /// What clusters take of Envoy's memory beyond their text, for each owner or for none.
-    pub(crate) of_clusters: BTreeMap<Option<usize>, usize>,
+    /// What clusters and TLS take of Envoy's memory beyond their text, for each owner or for none.
+    pub(crate) beyond_text: BTreeMap<Option<usize>, usize>,
 }
 
 /// Routes that stand in several hosts.
@@ -36,8 +36,9 @@ struct Repeated<'a> {
 pub(crate) fn size(listener: &Listener) -> Size {
     let (mut size, mut used) = (Size::default(), Used::default());
     for one in &listener.chains {
-        let own = bytes(&chain(one, &listener.settings, &mut used));
-        size.add(one.owner, own);
+        let made = chain(one, &listener.settings, &mut used);
+        size.add(one.owner, bytes(&made));
+        *size.beyond_text.entry(one.owner).or_default() += xds::memory_of_tls(&made, &|name| used.secret(name));
         size.add_resources(one.owner, &mut used);
     }
     let mut of_route: HashMap<*const Route, usize> = HashMap::new();
@@ -76,6 +77,13 @@ pub(crate) fn size(listener: &Listener) -> Size {
     size
 }
 
+/// What one chain takes of Envoy's memory to end TLS.
+pub(crate) fn memory_of_termination(termination: &Termination) -> usize {
+    let mut used = Used::default();
+    let socket = tls::terminating(termination, &mut used);
+    xds::memory_of_tls(&socket, &|name| used.secret(name))
+}
+
 impl Size {
     fn add(&mut self, owner: Option<usize>, bytes: usize) {
         self.total += bytes;
@@ -88,21 +96,21 @@ impl Size {
             let resource = &used.resources[&key];
             self.add(owner, bytes(resource) + OVERHEAD + key.1.len());
             if key.0 == Kind::Cluster {
-                let secret = |name: &str| used.resources.get(&(Kind::Secret, name.to_owned()));
-                *self.of_clusters.entry(owner).or_default() += xds::memory_of_cluster(resource, &secret);
+                *self.beyond_text.entry(owner).or_default() +=
+                    xds::memory_of_cluster(resource, &|name| used.secret(name));
             }
         }
     }
 
     /// About how many bytes of Envoy's memory it takes.
     pub(crate) fn memory(&self) -> usize {
-        self.total * xds::PER_BYTE_OF_JSON + self.of_clusters.values().sum::<usize>()
+        self.total * xds::PER_BYTE_OF_JSON + self.beyond_text.values().sum::<usize>()
     }
 
     /// The same for each owner.
     pub(crate) fn memory_by_owner(&self) -> impl Iterator<Item = (usize, usize)> + '_ {
-        let of_clusters = |owner| self.of_clusters.get(&Some(owner)).copied().unwrap_or_default();
-        self.by_owner.iter().map(move |(owner, bytes)| (*owner, bytes * xds::PER_BYTE_OF_JSON + of_clusters(*owner)))
+        let beyond_text = |owner| self.beyond_text.get(&Some(owner)).copied().unwrap_or_default();
+        self.by_owner.iter().map(move |(owner, bytes)| (*owner, bytes * xds::PER_BYTE_OF_JSON + beyond_text(*owner)))
     }
 }
 

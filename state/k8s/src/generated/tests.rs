@@ -294,6 +294,68 @@ fn a_gateway_takes_no_port_of_the_nodes_from_an_ingress() {
     let plan = plan_of(&values, &options).0;
     assert_eq!(with_status(&plan, "8080 of the nodes is for the Ingress a/web"), ["default"].into());
     assert!(plan.problems.is_empty());
+
+    let older = options.gateway.as_ref().unwrap().with_defaults(model::Defaults::V0_3);
+    let mut apart = options.gateway.clone().unwrap();
+    apart.ingress_hostnetwork_nodelabelselector = [("role".to_owned(), "ingress".to_owned())].into();
+    apart.api.gateway_api_hostnetwork_nodelabelselector = [("role".to_owned(), "gateway".to_owned())].into();
+    for gateway in [older, apart] {
+        let plan = plan_of(&values, &ParseOptions { gateway: Some(gateway), ..options.clone() }).0;
+        assert!(with_status(&plan, "PortUnavailable").is_empty() && plan.problems.is_empty());
+    }
+}
+
+#[test]
+fn a_gateway_with_a_mistake_keeps_the_port_that_it_still_serves() {
+    let options = options(|it| it.gateway_api_hostnetwork_enabled = true);
+    let mut plan = plan_of(&open_gateway(&json!([plain(82)])), &options).0;
+    let mut values = open_gateway(&json!([plain(85)]));
+    let parameters = json!({"group": "", "kind": "ConfigMap", "name": "mine"});
+    values.last_mut().unwrap()["spec"]["infrastructure"] = json!({"parametersRef": parameters});
+    values.push(of_api("Gateway", "a", "rival", &json!({"gatewayClassName": "cilium", "listeners": [plain(82)]})));
+    for _ in 0..2 {
+        plan = plan_after(plan, &values, &options).0;
+        assert_eq!(with_status(&plan, "PortUnavailable"), ["a"].into());
+    }
+}
+
+#[test]
+fn no_gateway_gets_a_port_that_a_rule_may_take() {
+    let options = options(|it| it.gateway_api_hostnetwork_enabled = true);
+    let plan = plan_of(&open_gateway(&json!([plain(10_000)])), &options).0;
+    assert_eq!(with_status(&plan, "Envoy's own listeners"), ["default"].into());
+}
+
+#[test]
+fn a_gateway_is_not_charged_for_the_sets_of_other_namespaces() {
+    let options = options(|_| {});
+    let examples = objects_of("tls");
+    let pem = examples.iter().find_map(|it| it["data"]["ca.crt"].as_str()).unwrap();
+    let data = json!({"ca.crt": pem.repeat(220_000 / pem.len())});
+    let mut values = vec![
+        json!({"apiVersion": "v1", "kind": "ConfigMap", "metadata": {"namespace": "default", "name": "ca"}, "data": data}),
+    ];
+    let secure = |number: u16| {
+        let tls = json!({"certificateRefs": [{"name": "own"}]});
+        json!({"name": format!("h{number}"), "hostname": format!("h{number}.test"), "port": 443, "protocol": "HTTPS", "tls": tls})
+    };
+    values.extend(open_gateway(&json!([secure(0)])));
+    let validation = json!({"caCertificateRefs": [{"group": "", "kind": "ConfigMap", "name": "ca"}]});
+    values.last_mut().unwrap()["spec"]["tls"] = json!({"frontend": {"default": {"validation": validation}}});
+    values.extend((0..4).map(|at| set("guest", &format!("s{at}"), (1..=50).map(|it| secure(100 * at + it)))));
+    values.push(set("other", "ports", (1000..1040).map(plain)));
+
+    let plan = plan_of(&values, &options).0;
+    assert_eq!(with_status(&plan, "Gateways of others"), ["guest"].into());
+    let memory = |made: &Arc<Value>| match parse(&Document::of_api(Value::clone(made)), &options).1 {
+        Verdict::Taken(object, _) => match *object {
+            Object::Routing(row) => row.config().map(|config| config.memory),
+            _ => None,
+        },
+        _ => None,
+    };
+    let charged: usize = plan.objects.iter().filter_map(memory).sum();
+    assert!((1 << 20..8 << 20).contains(&charged), "{charged}");
 }
 
 /// Otherwise a tenant could take the Gateway beyond the limit of its namespace, and so close it for all.

@@ -142,7 +142,8 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         }
         NewDefault::EnvoyLimitsForNamespaces => {
             "CiliumEnvoyConfigs of namespaces may use only listed fields of Envoy, and the objects of a namespace 128 MiB of its memory. \
-             Alarms name the objects that would not be served"
+             Alarms name the objects that would not be served. On the host's network, Ingresses and Gateways get no port from 10000 to 29999, \
+             and not the same one unless their labels for nodes exclude each other"
         }
         NewDefault::Http2BeforeRoutes => {
             "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
