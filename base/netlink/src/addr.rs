@@ -21,6 +21,8 @@ pub struct Address {
     pub is_lasting: bool,
     /// An IPv6 privacy address, which changes every day.
     pub is_temporary: bool,
+    /// The kernel has not yet found that nobody else has it, and takes it as no route's source.
+    pub is_tentative: bool,
 }
 
 impl Netlink {
@@ -104,6 +106,7 @@ impl Netlink {
                 net,
                 is_lasting: !row.header.flags.intersects(passing),
                 is_temporary,
+                is_tentative: row.header.flags.contains(AddressHeaderFlags::Tentative),
             })
         };
         Ok(rows.into_iter().filter_map(row).collect())

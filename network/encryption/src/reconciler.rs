@@ -34,6 +34,7 @@ const BEGINNING: Duration = Duration::from_secs(120);
 /// What a round works on.
 pub(crate) struct Round<'a> {
     pub(crate) own: &'a Node,
+    pub(crate) own_floating: &'a [FloatingAddress],
     pub(crate) peers: &'a [Peer],
     pub(crate) store_ports: &'a [u16],
     /// The nodes of all clusters are known.
@@ -141,7 +142,15 @@ impl Reconciler {
         let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
         let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);
         let store_ports = &self.store_ports.exempt;
-        let round = Round { own: &self.own, peers: &self.peers, store_ports, is_complete, is_beginning, now };
+        let round = Round {
+            own: &self.own,
+            own_floating: &self.floating,
+            peers: &self.peers,
+            store_ports,
+            is_complete,
+            is_beginning,
+            now,
+        };
         if let Method::Ipsec(ipsec) = &mut self.method {
             ipsec.number(&mut rows);
         }
@@ -305,6 +314,7 @@ fn held_addresses() -> Result<Vec<(u32, IpAddr)>> {
     let cards: BTreeMap<u32, u32> =
         netlink.links()?.into_iter().filter_map(|link| Some((link.index, link.card?))).collect();
     let card = |device| cards.get(&device).copied().unwrap_or(device);
-    let addresses = netlink.addresses(None)?.into_iter().map(|(device, net)| (card(device), net.addr()));
+    let usable = netlink.all_addresses()?.into_iter().filter(|address| !address.is_tentative);
+    let addresses = usable.map(|address| (card(address.link), address.net.addr()));
     Ok(addresses.filter(|(_, ip)| !matches!(ip, IpAddr::V6(ip) if ip.is_unicast_link_local())).collect())
 }

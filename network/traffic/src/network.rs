@@ -84,7 +84,7 @@ impl NetworkWriters {
         let mut positions = BTreeMap::new();
         let address = |address: &netlink::Address| {
             let position = *positions.entry(address.link).and_modify(|last| *last += 1).or_insert(0);
-            let netlink::Address { link: device, net, is_lasting, is_temporary } = *address;
+            let netlink::Address { link: device, net, is_lasting, is_temporary, .. } = *address;
             Some(DeviceAddress { device, position, ip: net.addr(), network: prefix(net)?, is_lasting, is_temporary })
         };
         let of_devices = addresses.iter().filter(|address| names.contains_key(&address.link));
