@@ -135,7 +135,7 @@ pub enum AddressError {
     },
     /// A floating address that may as well be of a host beside us.
     #[error(
-        "{prefix} floats outside its node's network, so it counts as a host outside the mesh: if it is meant for other clusters, pin it to {cluster}"
+        "{prefix} floats outside its node's network, so it is reached in the clear, or with --encrypt-node not at all: if it is meant for other clusters, pin it to {cluster}, or make it the node's --ipv6-node"
     )]
     FloatsElsewhere {
         /// What is claimed.

@@ -60,7 +60,8 @@ async fn rotate(view: &View, force: bool, timeout: Duration) -> Result<ExitCode>
     while let Some(wireguard) = status.wireguard.as_ref().filter(|it| !it.rotation.is_empty()) {
         if runtime::now() - began > timeout {
             bail!(
-                "the rotation is not done yet, and goes on when these have followed: {}. Start their agents, or add --force",
+                "the rotation is not done yet, and goes on when these have followed: {}. Their agents and this one must run, and reach the store. \
+                 With --force they lose this node until then",
                 awaited(wireguard)
             );
         }

@@ -44,8 +44,9 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
     };
     Some(match (peer.host, peer.overlay, peer.pod, peer.mtu_limit) {
         (false, None | Some(false), ..) => {
+            let closed = if options.get("encrypt-node") == "true" { ", or UDP 51871 is closed" } else { "" };
             let message = format!(
-                "{name} answers neither ping nor TCP port {port}: it is down, or the network between the nodes is"
+                "{name} answers neither ping nor TCP port {port}: it is down, or the network between the nodes is{closed}"
             );
             error(
                 Layer::Node,
