@@ -13,7 +13,11 @@ const CLUSTER: usize = 32 << 10;
 pub const PER_BYTE_OF_JSON: usize = 10;
 /// Each context of TLS parses the authorities that it trusts for itself.
 pub const PER_BYTE_OF_AUTHORITIES: usize = 4;
-pub const PER_BYTE_OF_CHAIN: usize = 2;
+const PER_BYTE_OF_CHAIN: usize = 2;
+/// Of a certificate with its chain. Those who plan a listener do not see its Secrets, and reckon with this.
+pub const MAX_CHAIN_BYTES: usize = 16 << 10;
+/// Each context loads each of its certificates for itself.
+const CERTIFICATE: usize = (12 << 10) + MAX_CHAIN_BYTES * PER_BYTE_OF_CHAIN;
 const TLS_CONTEXT: usize = 16 << 10;
 /// The bytes of the authorities of a system.
 const SYSTEM_AUTHORITIES: usize = 220 << 10;
@@ -45,7 +49,7 @@ pub fn memory_of_cluster<'a>(cluster: &Value, secret: &impl Fn(&str) -> Option<&
     table(cluster).saturating_add(CLUSTER + memory_of_tls(cluster, secret))
 }
 
-/// Of all contexts of TLS at any depth. What they have from a Secret of Kubernetes is known only on the node, which counts it.
+/// Of all contexts of TLS at any depth. Authorities in a Secret of Kubernetes are known only on the node, which counts them.
 pub fn memory_of_tls<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
     let of_field = |(name, inner): (&String, &Value)| match name.as_str() {
         "common_tls_context" => TLS_CONTEXT + parsed(inner, secret),
@@ -66,7 +70,8 @@ fn parsed<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usi
         "trusted_ca" | "crl" => inline_bytes(inner) * PER_BYTE_OF_AUTHORITIES,
         "certificate_chain" => inline_bytes(inner) * PER_BYTE_OF_CHAIN,
         "validation_context_sds_secret_config" => named(inner),
-        "tls_certificate_sds_secret_configs" => inner.as_array().into_iter().flatten().map(named).sum(),
+        "tls_certificate_sds_secret_configs" => items(inner).map(|config| CERTIFICATE + named(config)).sum(),
+        "tls_certificates" => items(inner).map(|inline| CERTIFICATE + parsed(inline, secret)).sum(),
         _ => parsed(inner, secret),
     };
     match value {
@@ -79,6 +84,10 @@ fn parsed<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usi
 /// A Secret names no further one.
 fn no_secret(_: &str) -> Option<&'static Value> {
     None
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 fn inline_bytes(source: &Value) -> usize {
@@ -120,10 +129,11 @@ mod tests {
             json!({"validation_context": {"trusted_ca": large}}),
             json!({"combined_validation_context": {"default_validation_context": {"crl": large}}}),
             json!({"tls_certificate_sds_secret_configs": [{"name": "own"}]}),
+            json!({"tls_certificate_sds_secret_configs": vec![json!({"name": "demo/unseen"}); 5]}),
         ] {
             let socket = json!({"typed_config": {"common_tls_context": context}});
             let listener = json!({"default_filter_chain": {"transport_socket": socket}});
-            assert!(memory_of_tls(&listener, &|_| Some(&secret)) > 200_000);
+            assert!(memory_of_tls(&listener, &|name| (name == "own").then_some(&secret)) > 200_000);
         }
     }
 

@@ -192,7 +192,7 @@ impl Translation<'_> {
                 let found = match all.iter().any(|it| Kind::of(it) == Some(Kind::Secret) && it["name"] == name) {
                     true => Some(format!("{}/{name}", self.name).into()),
                     false => xds::secret_of(name, &instance.config.name.namespace).ok().and_then(|name| {
-                        let found = self.tls_secret(instance.config, &name, is_certificate);
+                        let found = self.tls_secret(&instance.config.name, &name, is_certificate);
                         if found.is_none() && has_several { self.stand_in(&instance.config.name, &name) } else { found }
                     }),
                 };

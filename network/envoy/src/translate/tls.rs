@@ -6,8 +6,9 @@ use base64::Engine;
 use base64::prelude::BASE64_STANDARD;
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{CertificateError, Purpose};
-use model::{EnvoyConfig, EnvoyConfigName, SecretName, TlsSecret};
+use model::{EnvoyConfigName, SecretName, TlsSecret};
 use serde_json::{Value, json};
+use xds::MAX_CHAIN_BYTES;
 
 use super::{Translation, clusters, filter};
 use crate::bootstrap::from_agent;
@@ -16,8 +17,6 @@ use crate::resource::{Kind, Resource, digest};
 const CA: &str = "ca.crt";
 /// Envoy adds no longer value to a request.
 const MAX_HEADER_BYTES: usize = 16_384;
-/// Each use of a chain costs memory, also in objects that namespaces share.
-const MAX_CHAIN_BYTES: usize = 32 << 10;
 
 /// No client trusts it, and none asks for its name.
 static STAND_IN: LazyLock<Option<CertifiedKey>> = LazyLock::new(|| {
@@ -64,20 +63,13 @@ impl Translation<'_> {
     /// The name of the resource for a Secret that a CiliumEnvoyConfig names.
     pub(super) fn tls_secret(
         &mut self,
-        config: &EnvoyConfig,
+        config: &EnvoyConfigName,
         name: &SecretName,
         is_certificate: bool,
     ) -> Option<Value> {
-        let secret = self.settings.secret_copies.source_of(&config.name, name);
+        let secret = self.settings.secret_copies.source_of(config, name);
         let tls = TlsSecret { secret, certificate: None, private_key: None, trusted_ca: None };
-        let counted = self.referenced_bytes;
-        let mut reference = if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?;
-        // Otherwise the guests of a Gateway or of the shared Ingresses could close it for all. Their planner has bounded them.
-        let is_planned = config.name.namespace.is_empty() && !config.tenant.is_empty();
-        if is_planned && name.namespace != config.tenant {
-            self.referenced_bytes = counted;
-        }
-        Some(reference["name"].take())
+        Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
     }
 
     /// Takes the place of one of several certificates while it cannot be used, so that the others' connections go on.
@@ -126,7 +118,8 @@ impl Translation<'_> {
         self.take_if_usable(&tls.secret, checked)?;
         let fields = json!({"tls_certificate": {"certificate_chain": inline(&chain), "private_key": inline(&key)}});
         self.secret(&tls.secret, &keys.join("+"), fields)?;
-        self.checked.insert(name.clone(), chain.len() * xds::PER_BYTE_OF_CHAIN);
+        // The object or rule has paid for it, and for the right namespace where several share a listener.
+        self.checked.insert(name.clone(), 0);
         self.use_again(&name)
     }
 

@@ -18,7 +18,9 @@ use crate::objects::Made;
 use crate::resources::{Size, size};
 
 /// What the sets and routes of a namespace may take of Envoy at all Gateways of others. A node cannot leave them out by itself.
-const GUEST_BYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES << 20;
+const GUEST_MEBIBYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES;
+/// For one copy. Envoy has one for each IP version.
+const GUEST_BYTES: usize = (GUEST_MEBIBYTES << 20) / 2;
 
 /// What each namespace takes of Envoy's memory at the Gateways of others.
 pub(crate) type Guests = BTreeMap<Arc<str>, usize>;
@@ -80,7 +82,7 @@ impl Plan {
         if bytes > self.room_of(namespace) {
             let why = format!(
                 "the listeners of its namespace would take more than {} MiB of Envoy at Gateways of others: use fewer",
-                GUEST_BYTES >> 20
+                GUEST_MEBIBYTES
             );
             return Err(Fault::new("Invalid", why));
         }
@@ -130,8 +132,8 @@ fn port_is_full(port: u16) -> String {
 
 fn guest_is_full(port: u16) -> String {
     format!(
-        "at the port {port}, the routes of its namespace would take more than {} MiB of Envoy at Gateways of others: use fewer ports",
-        GUEST_BYTES >> 20
+        "at the port {port}, the routes of its namespace would take more than {} MiB of Envoy at Gateways of others: use fewer ports, hosts or certificates",
+        GUEST_MEBIBYTES
     )
 }
 

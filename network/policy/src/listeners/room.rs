@@ -10,7 +10,7 @@ use super::{Content, Lack};
 
 /// More than it takes, so that the limit for a namespace also leaves ports to others.
 const LISTENER: usize = 128 << 10;
-const CHAIN_WITH_TLS: usize = 32 << 10;
+const CHAIN_WITH_TLS: usize = 60 << 10;
 const ROUTE: usize = 8 << 10;
 const PER_BYTE_OF_HEADER: usize = 10;
 const PER_BYTE_OF_NAME: usize = 50;
