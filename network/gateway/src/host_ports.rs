@@ -21,7 +21,7 @@ pub(crate) struct HostPorts<'a> {
     held: &'a BTreeSet<Held>,
     /// Where each node plans by itself, only age may count, so that all come to the same result.
     holders_go_first: bool,
-    refuses_envoys_own: bool,
+    refuses_reserved: bool,
     winners: BTreeMap<u16, Claim>,
 }
 
@@ -54,8 +54,8 @@ pub(crate) fn are_shared(options: &Options) -> bool {
 
 impl<'a> HostPorts<'a> {
     pub(crate) fn new(held: &'a BTreeSet<Held>, holders_go_first: bool, options: &Options) -> Self {
-        let refuses_envoys_own = options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
-        Self { held, holders_go_first, refuses_envoys_own, winners: BTreeMap::new() }
+        let refuses_reserved = options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
+        Self { held, holders_go_first, refuses_reserved, winners: BTreeMap::new() }
     }
 
     /// `who` names the claimant in messages, and `object` is what would listen for it.
@@ -74,10 +74,9 @@ impl<'a> HostPorts<'a> {
 
     /// Who else has the port. Ask only after all claims.
     pub(crate) fn other_user(&self, port: u16, who: &str) -> Option<&str> {
-        let is_envoys = self.refuses_envoys_own && model::ENVOYS_OWN_PORTS.contains(&port);
-        let envoy = is_envoys.then_some("Envoy's own listeners, as are all from 10000 to 29999");
+        let reserved = model::node_port_reserved_for(port).filter(|_| self.refuses_reserved);
         let winner = self.winners.get(&port).map(|winner| winner.who.as_str());
-        model::node_service_at(port).or(envoy).or(winner.filter(|winner| *winner != who))
+        model::node_service_at(port).or(reserved).or(winner.filter(|winner| *winner != who))
     }
 
     fn add(&mut self, port: u16, claim: Claim) {

@@ -107,7 +107,7 @@ pub use name::{EndpointId, InvalidName, NodeName, ServiceName};
 pub use name_pattern::{InvalidNamePattern, NamePattern};
 pub use named_ports::{InvalidNamedPort, NamedPort, NamedPorts};
 pub use node::{AddressKind, Node, NodeAddress, ZONE};
-pub use node_services::{ENVOYS_OWN_PORTS, node_service_at};
+pub use node_services::{ENVOYS_OWN_PORTS, node_port_reserved_for, node_service_at};
 pub use nodes_behind::NodesBehind;
 pub use peer::{Peer, Reference, Which};
 pub use pod::PodFacts;

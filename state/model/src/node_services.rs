@@ -13,6 +13,24 @@ const PORTS: [(RangeInclusive<u16>, &str); 5] = [
     (16443..=16443, "MicroK8s' API server"),
 ];
 
+/// Envoy takes none of these by itself, but a namespace could ask for them.
+const RESERVED: [(RangeInclusive<u16>, &str); 9] = [
+    (22..=22, "SSH"),
+    (179..=179, "BGP"),
+    (2379..=2381, "etcd or the store"),
+    (4240..=4250, "health probes, Hubble and mutual authentication"),
+    (6443..=6443, "Kubernetes' API server"),
+    (9879..=9879, "the agent's health check"),
+    (9962..=9966, "metrics"),
+    (ENVOYS_OWN_PORTS.start..=ENVOYS_OWN_PORTS.end - 1, "Envoy's own listeners, as are all from 10000 to 29999"),
+    (30_000..=32_767, "node ports, as are all from 30000 to 32767"),
+];
+
+/// Why no Ingress or Gateway of a new installation gets this port of the nodes.
+pub fn node_port_reserved_for(port: u16) -> Option<&'static str> {
+    RESERVED.iter().find(|(ports, _)| ports.contains(&port)).map(|(_, owner)| *owner)
+}
+
 /// Who needs this port on a node.
 pub fn node_service_at(port: u16) -> Option<&'static str> {
     PORTS.iter().find(|(ports, _)| ports.contains(&port)).map(|(_, owner)| *owner)

@@ -175,7 +175,7 @@ impl<'a> Gateway<'a> {
 
     pub(super) fn claim_host_ports(&self, ports: &mut HostPorts<'_>) {
         if self.parameters.is_err() {
-            ports.keep(&self.owner_name(), &format!("the {}", self.meta));
+            return ports.keep(&self.owner_name(), &format!("the {}", self.meta));
         }
         for entry in self.listeners.iter().filter(|entry| entry.mode.is_ok() && entry.port().1 == Protocol::Tcp) {
             ports.claim(
@@ -277,7 +277,10 @@ impl<'a> Gateway<'a> {
                 "Accepted",
                 false,
                 fault.reason,
-                &format!("{}; what it has served stays as it is", fault.message),
+                &format!(
+                    "{}; what it has served stays as it is, on plain hosts only until the agent restarts",
+                    fault.message
+                ),
             ),
             (_, Some(fault)) => meta.condition(
                 "Accepted",

@@ -320,10 +320,31 @@ fn a_gateway_with_a_mistake_keeps_the_port_that_it_still_serves() {
 }
 
 #[test]
-fn no_gateway_gets_a_port_that_a_rule_may_take() {
+fn no_gateway_gets_a_port_that_nodes_need() {
     let options = options(|it| it.gateway_api_hostnetwork_enabled = true);
-    let plan = plan_of(&open_gateway(&json!([plain(10_000)])), &options).0;
-    assert_eq!(with_status(&plan, "Envoy's own listeners"), ["default"].into());
+    for port in [2379, 6443, 10_000, 30_080] {
+        let plan = plan_of(&open_gateway(&json!([plain(port)])), &options).0;
+        assert_eq!(with_status(&plan, "PortUnavailable"), ["default"].into(), "{port}");
+    }
+}
+
+#[test]
+fn a_guest_pays_for_each_certificate_at_each_of_its_hosts() {
+    let tls = json!({"certificateRefs": Vec::from_iter((0..16).map(|it| json!({"name": format!("c{it}")})))});
+    let listener = json!({"name": "tls", "port": 443, "protocol": "TLS", "tls": tls, "allowedRoutes": {"namespaces": {"from": "All"}}});
+    let route = |number: usize| {
+        let hosts = Vec::from_iter((0..16).map(|it| format!("h{it}.r{number}.test")));
+        let rules = json!([{"backendRefs": [{"name": "own", "port": 80}]}]);
+        let spec =
+            json!({"parentRefs": [{"namespace": "default", "name": "open"}], "hostnames": hosts, "rules": rules});
+        of_api("TLSRoute", "guest", &format!("r{number}"), &spec)
+    };
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "guest", "name": "own"}, "spec": {"ports": [{"port": 80}]}});
+    for (routes, losers) in [(2, &[][..]), (20, &["guest"])] {
+        let values =
+            [open_gateway(&json!([listener])), vec![service.clone()], (0..routes).map(route).collect()].concat();
+        assert_eq!(Vec::from_iter(with_status(&plan_of(&values, &options(|_| {})).0, "NoRoom")), losers);
+    }
 }
 
 #[test]

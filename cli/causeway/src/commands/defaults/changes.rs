@@ -142,7 +142,7 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         }
         NewDefault::EnvoyLimitsForNamespaces => {
             "CiliumEnvoyConfigs of namespaces may use only listed fields of Envoy, and the objects of a namespace 128 MiB of its memory. \
-             Alarms name the objects that would not be served. On the host's network, Ingresses and Gateways get no port from 10000 to 29999, \
+             Alarms name the objects that would not be served. On the host's network, Ingresses and Gateways get no port that nodes need (docs/ingress.md), \
              and not the same one unless their labels for nodes exclude each other"
         }
         NewDefault::Http2BeforeRoutes => {
