@@ -9,7 +9,7 @@ use std::ops::RangeInclusive;
 use anyhow::Result;
 use datapath::encryption::{ENCRYPTED_MARK, Protected};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use model::{AddressKind, FloatingAddress, Node};
+use model::{AddressKind, Node};
 use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
 use crate::kernel_rows::KernelRows;
@@ -74,11 +74,10 @@ impl Routes {
     }
 }
 
-/// The source that peers accept for IPv4, and for IPv6. The kernel would choose among the addresses of all devices.
-fn sources(config: &Config, own: &Node, floating: &[FloatingAddress]) -> [Option<IpAddr>; 2] {
+/// The source that peers accept for IPv4, and for IPv6.
+fn sources(config: &Config, own: &Node) -> [Option<IpAddr>; 2] {
     let routers = own.ips(AddressKind::CiliumInternalIp).filter(|_| config.datapath.native_routing);
-    let floating = floating.iter().map(|address| address.ip);
-    let all: Vec<_> = own.ips(AddressKind::InternalIp).chain(routers).chain(floating).collect();
+    let all: Vec<_> = own.ips(AddressKind::InternalIp).chain(routers).collect();
     [false, true].map(|is_ipv6| all.iter().copied().find(|ip| ip.is_ipv6() == is_ipv6))
 }
 
@@ -89,13 +88,13 @@ fn clear_ports<'a>(config: &'a Config, round: &'a Round<'_>) -> impl Iterator<It
 }
 
 fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTreeMap<(u32, IpNet), NextHop> {
-    let (sources, mut routes) = (sources(config, round.own, round.own_floating), BTreeMap::new());
+    let (sources, mut routes) = (sources(config, round.own), BTreeMap::new());
     let mut add = |table, destination: IpNet, device: Option<u32>| {
         let is_ipv6 = destination.addr().is_ipv6();
         if !floating::has_family(round.own, is_ipv6) {
             return;
         }
-        let source = sources[usize::from(is_ipv6)];
+        let source = sources[usize::from(is_ipv6)].or_else(|| round.sources.towards(destination.addr()));
         match device {
             Some(index) => _ = routes.insert((table, destination), NextHop::Device { index, source }),
             // Of two records with one address, the one that encrypts counts.
@@ -158,17 +157,4 @@ fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
         }
     }
     rules
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::peer::tests::{config, node};
-
-    #[test]
-    fn a_node_without_an_internal_address_of_a_family_sends_from_a_floating_one() {
-        let floating = ["198.51.100.1", "fd77::1"].map(|ip| FloatingAddress { ip: ip.parse().unwrap(), since: 1 });
-        let found = sources(&config(&["--enable-wireguard"]), &node("east", 1, None), &floating);
-        assert_eq!(found, [Some([192, 0, 2, 1].into()), Some(floating[1].ip)]);
-    }
 }
