@@ -44,6 +44,14 @@ pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &st
     if is_mismatch { Err(CertificateError::Mismatch { cert: cert.to_owned(), key: key.to_owned() }) } else { Ok(()) }
 }
 
+/// How many alternative names the certificates of a chain have. Those that cannot be read have none.
+pub fn count_names(chain: &str) -> usize {
+    let path = Path::new("");
+    let count = |der| Some(parse(path, der).ok()?.subject_alternative_name().ok()??.value.general_names.len());
+    let all = certificates(path, chain).unwrap_or_default();
+    all.iter().filter_map(count).sum()
+}
+
 /// Checks authorities for Envoy, which passes over those that have expired.
 ///
 /// # Errors
@@ -86,6 +94,12 @@ mod tests {
     fn refusal([chain, key]: [String; 2]) -> String {
         let checked = check_pair(("tls.crt".as_ref(), &chain), ("tls.key".as_ref(), &key));
         checked.err().map(|error| error.to_string()).unwrap_or_default()
+    }
+
+    #[test]
+    fn the_names_of_all_certificates_count() {
+        let [chain, _] = texts(|_| {});
+        assert_eq!([chain.repeat(3).as_str(), "nonsense"].map(count_names), [3, 0]);
     }
 
     #[test]

@@ -19,7 +19,7 @@ mod refusals;
 pub use details::Details;
 pub use error::CertificateError;
 pub use files::{Authorities, Pair, details, revocations, usage_of, without_mark};
-pub use for_envoy::{check_bundle, check_pair};
+pub use for_envoy::{check_bundle, check_pair, count_names};
 pub use purpose::Purpose;
 pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};
 

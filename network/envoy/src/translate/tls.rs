@@ -17,6 +17,8 @@ use crate::resource::{Kind, Resource, digest};
 const CA: &str = "ca.crt";
 /// Envoy adds no longer value to a request.
 const MAX_HEADER_BYTES: usize = 16_384;
+/// Each use of a certificate takes about 150 bytes for each.
+const MAX_NAMES: usize = 250;
 
 /// No client trusts it, and none asks for its name.
 static STAND_IN: LazyLock<Option<CertifiedKey>> = LazyLock::new(|| {
@@ -53,9 +55,11 @@ impl Translation<'_> {
         // Rules with the same Secret share the cluster.
         if self.resources.iter().any(|known| known.key.1 == name) {
             self.referenced_bytes = counted;
+            return Some(name);
         }
         // A session of one server must not stand in for the certificate of another.
         let context = json!({"common_tls_context": common, "max_session_keys": 0});
+        self.referenced_bytes += xds::memory_of_cluster(&context, &|_| None);
         self.add(clusters::with_tls(&name, filter("extensions.transport_sockets.tls.v3.UpstreamTlsContext", context)));
         Some(name)
     }
@@ -101,19 +105,8 @@ impl Translation<'_> {
         }
         let [chain, key] = keys.map(|key| self.value(&tls.secret, Some(key)));
         let (chain, key) = (chain?, key?);
-        let is_enforced = self.settings.namespace_limit.is_enforced;
-        // The alarm for a rule's problem says that it allows nothing.
-        if chain.len() > MAX_CHAIN_BYTES && (is_enforced || !self.is_of_rule()) {
-            let result = if is_enforced { "cannot use" } else { "newer defaults will not use" };
-            self.problems.push(format!(
-                "{result} the Secret {}: {} has more than {MAX_CHAIN_BYTES} bytes, so keep only the certificate and its issuers",
-                tls.secret, keys[0]
-            ));
-            if is_enforced {
-                return None;
-            }
-        }
         let [chain_text, key_text] = [&chain, &key].map(|bytes| String::from_utf8_lossy(bytes));
+        self.take_if_small(&tls.secret, &chain_text, &key_text)?;
         let checked = certificates::check_pair((keys[0].as_ref(), &chain_text), (keys[1].as_ref(), &key_text));
         self.take_if_usable(&tls.secret, checked)?;
         let fields = json!({"tls_certificate": {"certificate_chain": inline(&chain), "private_key": inline(&key)}});
@@ -136,6 +129,25 @@ impl Translation<'_> {
         self.secret(&tls.secret, key, fields)?;
         self.checked.insert(name.clone(), bundle.len() * xds::PER_BYTE_OF_AUTHORITIES);
         self.use_again(&name)
+    }
+
+    /// Each use of a certificate has a fixed price, so a larger one would cost more than is counted.
+    fn take_if_small(&mut self, name: &SecretName, chain: &str, key: &str) -> Option<()> {
+        let is_enforced = self.settings.namespace_limit.is_enforced;
+        // The alarm for a rule's problem says that it allows nothing.
+        if !is_enforced && self.is_of_rule() {
+            return Some(());
+        }
+        let why = if chain.len().max(key.len()) > MAX_CHAIN_BYTES {
+            format!("its certificate or key has more than {MAX_CHAIN_BYTES} bytes: keep only them and the issuers")
+        } else if certificates::count_names(chain) > MAX_NAMES {
+            format!("its certificate has more than {MAX_NAMES} names: use several, or a wildcard")
+        } else {
+            return Some(());
+        };
+        let result = if is_enforced { "cannot use" } else { "newer defaults will not use" };
+        self.problems.push(format!("{result} the Secret {name}: {why}"));
+        (!is_enforced).then_some(())
     }
 
     fn name_of(&self, secret: &SecretName, keys: &str) -> String {

@@ -8,7 +8,7 @@ use testbed::demo::SETTLE;
 use testbed::http::header;
 use testbed::{Authority, authority_file, wait_until};
 
-use super::{Cluster, Objects, addresses, gets, ingress};
+use super::{Cluster, Objects, Policy, addresses, gets, ingress, spec};
 use crate::traffic::http;
 
 pub(super) fn secret(name: &str, chain: &str, key: &str) -> Value {
@@ -72,10 +72,10 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let login = asks("eu.shop.example", "/login")?;
     ensure!(login.starts_with("near"), "another namespace has taken a path: {login}");
     cluster.shows("statedb show alarms", "cannot use the Secret other/unfit")?;
-    objects.push(of_other(secret("long", &chain.repeat(100), &key)));
+    objects.push(of_other(secret("long", &chain, &[key.clone(), chain.repeat(100)].concat())));
     objects.push(of_other(shared("long", "long.example", "long.example", "long")));
     file.change(&objects)?;
-    cluster.shows("statedb show alarms", "cannot use the Secret other/long: tls.crt has more than")?;
+    cluster.shows("statedb show alarms", "cannot use the Secret other/long: its certificate or key has more than")?;
     objects.truncate(objects.len() - 2);
     objects.push(of_other(with_bytes_left_over()?));
     objects.push(of_other(shared("odd", "odd.example", "odd.example", "odd")));
@@ -95,6 +95,24 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let routes = cluster.causeway("envoy config routes")?;
     ensure!(!routes.contains("cilium-ingress-demo-waiting/listener/listener-secure"), "{routes}");
     Ok(())
+}
+
+/// Regression: the clusters for the certificates of one namespace's rules made Envoy grow by 560 MiB.
+pub(crate) fn that_rules_begin_is_limited(cluster: &Cluster) -> Result<()> {
+    const KEYS: usize = 40;
+    let folder = tempfile::tempdir()?;
+    let (chain, key) = Authority::new(folder.path(), vec!["client.example".to_owned()])?.issue("client")?;
+    let chain = std::fs::read_to_string(chain)?;
+    let mut many = secret("many", &chain, &std::fs::read_to_string(key)?);
+    (0..KEYS).for_each(|number| many["stringData"][number.to_string()] = chain.as_str().into());
+    let _file = Objects::new(cluster, "many", &[many])?;
+    let rule = |number: usize| {
+        let [certificate, authority] = [number / KEYS, number % KEYS].map(|key| key.to_string());
+        let tls = json!({"secret": {"namespace": "demo", "name": "many"}, "certificate": certificate, "trustedCA": authority});
+        http::allow_at(443, &json!({"originatingTLS": tls, "rules": {"http": [{"path": format!("/{number}")}]}}))
+    };
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &Vec::from_iter((0..KEYS * KEYS).map(rule)))])?;
+    cluster.shows("statedb show alarms", "some rules or objects of demo serve nothing")
 }
 
 /// cilium/cilium#31242 is passthrough beside others, and #35043 one host with two Secrets.
