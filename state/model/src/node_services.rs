@@ -14,14 +14,15 @@ const PORTS: [(RangeInclusive<u16>, &str); 5] = [
 ];
 
 /// Envoy takes none of these by itself, but a namespace could ask for them.
-const RESERVED: [(RangeInclusive<u16>, &str); 9] = [
+const RESERVED: [(RangeInclusive<u16>, &str); 10] = [
     (22..=22, "SSH"),
     (179..=179, "BGP"),
     (2379..=2381, "etcd or the store"),
     (4240..=4250, "health probes, Hubble and mutual authentication"),
     (6443..=6443, "Kubernetes' API server"),
-    (9879..=9879, "the agent's health check"),
-    (9962..=9966, "metrics"),
+    (9234..=9234, "the operator's health check"),
+    (9879..=9889, "the health checks of the agent and the clustermesh API server"),
+    (9962..=9968, "metrics"),
     (ENVOYS_OWN_PORTS.start..=ENVOYS_OWN_PORTS.end - 1, "Envoy's own listeners, as are all from 10000 to 29999"),
     (30_000..=32_767, "node ports, as are all from 30000 to 32767"),
 ];
