@@ -24,7 +24,8 @@ use crate::{Options, Plan, Problem, Served, objects};
 const NAME: &str = "cilium-ingress";
 /// Cilium's default for an Ingress of its own on the host's network.
 const HOST_PORT: u16 = 8080;
-const NO_ROOM: &str = "it is not served, because other Ingresses fill the shared object: make it dedicated";
+const NO_ROOM: &str =
+    "it is not served, because the shared object, or its namespace's part of it, is full: make it dedicated";
 
 /// Where two Ingresses want the same, the older one gets it.
 pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports: &mut HostPorts<'_>) {
@@ -123,6 +124,10 @@ pub(crate) fn add(
         }
         let mut object =
             config(&EnvoyConfigName { namespace: "".into(), name: NAME.into() }, &shared, &service, options);
+        // Each namespace has had its own limit, and none may close the object for all.
+        if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+            object["metadata"]["annotations"][crate::OWN_PERCENT] = "0".into();
+        }
         if let Some(holders) = plan.holders.as_ref().filter(|_| is_enforced) {
             holders.note_in(&mut object);
         }

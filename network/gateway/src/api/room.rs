@@ -19,8 +19,7 @@ use crate::resources::{Size, size};
 
 /// What the sets and routes of a namespace may take of Envoy at all Gateways of others. A node cannot leave them out by itself.
 const GUEST_MEBIBYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES;
-/// For one copy. Envoy has one for each IP version.
-const GUEST_BYTES: usize = (GUEST_MEBIBYTES << 20) / 2;
+const GUEST_BYTES: usize = GUEST_MEBIBYTES << 20;
 
 /// What each namespace takes of Envoy's memory at the Gateways of others.
 pub(crate) type Guests = BTreeMap<Arc<str>, usize>;

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Ingress, NewDefault, SecretName};
+use tables::NamespaceLimit;
 
 use super::closed_paths::ClosedPaths;
 use super::fill::fill;
@@ -12,6 +13,14 @@ use crate::{Options, resources};
 
 /// What a host adds to the note of the owners, beside its name.
 const OWNER_BYTES: usize = 80;
+/// What the shared Ingresses of a namespace may take of Envoy. A node cannot leave them out by itself.
+const NAMESPACE_BYTES: usize = NamespaceLimit::DEFAULT_MEBIBYTES << 20;
+
+/// About what an Ingress adds to a listener, in bytes.
+struct Cost {
+    text: usize,
+    memory: usize,
+}
 
 /// The namespaces and names of those that do not fit. The oldest must come first.
 pub(super) fn left_out<'a>(
@@ -26,10 +35,11 @@ pub(super) fn left_out<'a>(
         }
     }
     let has_tls = ingresses.iter().any(|ingress| !ingress.tls.is_empty());
+    let costs: Vec<Cost> = ingresses.iter().map(|it| cost(it, has_tls, &wildcards, closed, options)).collect();
     let parts = ingresses.iter().enumerate().map(|(position, ingress)| Part {
         position,
         namespace: &ingress.namespace,
-        size: size(ingress, has_tls, &wildcards, closed, options),
+        size: costs[position].text,
     });
     let positions = if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
         let mut parts: Vec<Part<'_>> = parts.collect();
@@ -38,7 +48,14 @@ pub(super) fn left_out<'a>(
         }
         // A closed Ingress goes last, because a wider rule of its namespace would serve its paths.
         parts.sort_by_key(|part| !ingresses[part.position].settings.is_closed);
-        fair_share::left_out(parts.iter().map(|part| part.size).sum::<usize>().saturating_sub(MAX_BYTES), parts)
+        let mut taken = BTreeMap::<&str, usize>::new();
+        let (fitting, beyond): (Vec<_>, Vec<_>) = parts.into_iter().partition(|part| {
+            let memory = taken.entry(part.namespace).or_default();
+            *memory += costs[part.position].memory;
+            *memory <= NAMESPACE_BYTES
+        });
+        let excess = fitting.iter().map(|part| part.size).sum::<usize>().saturating_sub(MAX_BYTES);
+        beyond.iter().map(|part| part.position).chain(fair_share::left_out(excess, fitting)).collect()
     } else {
         the_youngest(parts)
     };
@@ -58,14 +75,14 @@ fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
     positions
 }
 
-/// About how many bytes an Ingress adds to a listener. One that ends TLS has all routes once more.
-fn size(
+/// A listener that ends TLS has all routes once more.
+fn cost(
     ingress: &Ingress,
     has_tls: bool,
     wildcards: &BTreeMap<&str, Option<&SecretName>>,
     closed: &ClosedPaths<'_>,
     options: &Options,
-) -> usize {
+) -> Cost {
     let mut alone = Hosts::default();
     if has_tls {
         alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
@@ -78,10 +95,13 @@ fn size(
             alone.tls.insert(Some(host.clone()), Tls::Terminated((*first).clone()));
         }
     }
-    let bytes = |hosts: &Hosts| {
-        resources::of(&hosts.listener()).0.iter().map(|resource| resource.to_string().len()).sum::<usize>()
+    let measure = |hosts: &Hosts| {
+        let listener = hosts.listener();
+        let text = resources::of(&listener).0.iter().map(|resource| resource.to_string().len()).sum();
+        Cost { text, memory: resources::size(&listener).memory() }
     };
-    let before = bytes(&alone);
+    let before = measure(&alone);
     fill(&mut alone, ingress, closed, options);
-    bytes(&alone) - before
+    let after = measure(&alone);
+    Cost { text: after.text - before.text, memory: after.memory.saturating_sub(before.memory) }
 }

@@ -258,3 +258,23 @@ fn older_defaults_serve_an_unlisted_field_as_it_is() {
     let crate::Object::Routing(row) = *taken else { panic!("it is no configuration") };
     assert_eq!(serde_json::from_str::<Value>(&row.config().unwrap().resources).unwrap(), json!([cluster]));
 }
+
+#[test]
+fn costly_expressions_close_only_the_shared_ingresses_of_their_namespace() {
+    let costly = |number: usize| {
+        let mut object = at(of("b", &format!("{number}.test"), None), "ImplementationSpecific", "/");
+        object["metadata"]["name"] = format!("of-{number}").into();
+        let paths = &mut object["spec"]["rules"][0]["http"]["paths"];
+        let path = |it: usize| {
+            let mut path = paths[0].clone();
+            path["path"] = format!("/{it}/[^/]{{1,255}}/[^/]{{1,255}}").into();
+            path
+        };
+        *paths = (0..20).map(path).collect();
+        object
+    };
+    let all: Vec<_> = [of("a", "shop.test", None)].into_iter().chain((0..100).map(costly)).collect();
+    let made = plan(&all, &shared());
+    assert_eq!(losers(&made), ["b"]);
+    assert_eq!(made.objects[0]["metadata"]["annotations"][gateway::OWN_PERCENT], "0");
+}
