@@ -1,6 +1,5 @@
 //! Finds the node's own [floating addresses](FloatingAddress), and decides which of its peers has each of the others.
 
-use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
@@ -9,28 +8,6 @@ use model::{AddressKind, FloatingAddress, Node};
 
 use crate::net;
 use crate::peer::Peer;
-
-/// What a node can send from if its record has no address of a family. The kernel would choose among those of all devices,
-/// and peers accept only these.
-#[derive(Clone, Copy)]
-pub(crate) struct Sources<'a> {
-    pub(crate) floating: &'a [FloatingAddress],
-    /// Those that look like the card's own: they have a network, and are neither deprecated nor temporary.
-    pub(crate) steady: &'a BTreeSet<IpAddr>,
-}
-
-impl Sources<'_> {
-    /// As in RFC 6724: a steady one, then the one with the nearest network, and then the oldest.
-    pub(crate) fn towards(self, destination: IpAddr) -> Option<IpAddr> {
-        let common_bits = |ip: IpAddr| match (ip, destination) {
-            (IpAddr::V4(one), IpAddr::V4(other)) => Some((one.to_bits() ^ other.to_bits()).leading_zeros().min(24)),
-            (IpAddr::V6(one), IpAddr::V6(other)) => Some((one.to_bits() ^ other.to_bits()).leading_zeros().min(64)),
-            _ => None,
-        };
-        let of_family = self.floating.iter().map(|address| address.ip).filter(|ip| common_bits(*ip).is_some());
-        of_family.min_by_key(|ip| Reverse((self.steady.contains(ip), common_bits(*ip))))
-    }
-}
 
 /// The addresses beside the node's internal ones that its record lacks. `held` are all that it has, each with its device.
 pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
@@ -114,16 +91,6 @@ mod tests {
         assert!(of_own(&own, &held).is_empty());
         own.addresses.push(model::NodeAddress { kind: AddressKind::CiliumInternalIp, ip: ip("fd00::1") });
         assert_eq!(of_own(&own, &held), [ip("fd77::1")].into());
-    }
-
-    #[test]
-    fn a_node_sends_from_the_steady_address_that_is_nearest() {
-        let all = ["198.51.100.1", "2001:db8::11", "fd77::10", "fd77::11"].map(|ip| ip.parse::<IpAddr>().unwrap());
-        let floating = all.map(|ip| FloatingAddress { ip, since: 1 });
-        let sources = Sources { floating: &floating, steady: &[all[1], all[3]].into() };
-        for (destination, source) in [("fd77::12", 3), ("2001:db8:5::1", 1), ("192.0.2.2", 0)] {
-            assert_eq!(sources.towards(destination.parse().unwrap()), Some(all[source]), "{destination}");
-        }
     }
 
     #[test]

@@ -2,7 +2,7 @@
 
 mod notices;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -16,7 +16,6 @@ use netlink::{Address, Netlink};
 use statedb::Snapshot;
 use tables::NodeRow;
 
-use crate::floating::Sources;
 use crate::guard::{self, Closed, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
@@ -35,7 +34,7 @@ const BEGINNING: Duration = Duration::from_secs(120);
 /// What a round works on.
 pub(crate) struct Round<'a> {
     pub(crate) own: &'a Node,
-    pub(crate) sources: Sources<'a>,
+    pub(crate) own_floating: &'a [FloatingAddress],
     pub(crate) peers: &'a [Peer],
     pub(crate) store_ports: &'a [u16],
     /// The nodes of all clusters are known.
@@ -58,8 +57,6 @@ pub(crate) struct Reconciler {
     store_ports: StorePorts,
     /// The addresses on the node's devices when the kernel was last read, each with its device.
     held: Vec<(u32, IpAddr)>,
-    /// See [`Sources`].
-    steady: BTreeSet<IpAddr>,
     floating: Vec<FloatingAddress>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
@@ -88,7 +85,6 @@ impl Reconciler {
             removals: Removals::watch(kind)?,
             store_ports: StorePorts::default(),
             held: Vec::new(),
-            steady: BTreeSet::new(),
             floating: Vec::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
@@ -138,7 +134,7 @@ impl Reconciler {
         let own_before = Arc::clone(&self.own);
         self.judge(nodes, now);
         if self.own.addresses != own_before.addresses {
-            self.read_addresses()?;
+            self.held = held_addresses()?;
         }
         let now_ms = runtime::wall().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         self.floating = floating::dated(&floating::of_own(&self.own, &self.held), &self.floating, &self.peers, now_ms);
@@ -148,7 +144,7 @@ impl Reconciler {
         let store_ports = &self.store_ports.exempt;
         let round = Round {
             own: &self.own,
-            sources: Sources { floating: &self.floating, steady: &self.steady },
+            own_floating: &self.floating,
             peers: &self.peers,
             store_ports,
             is_complete,
@@ -189,7 +185,7 @@ impl Reconciler {
     fn read_kernel(&mut self) -> Result<()> {
         self.rows.read(self.maps.peers()?);
         self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
-        self.read_addresses()?;
+        self.held = held_addresses()?;
         let mut used = self.config.store_ports.borrow_and_update().clone();
         used.extend(&self.config.options.node_encryption_mesh_ports);
         self.store_ports = StorePorts::new(&used, &self.config.datapath.clear_ports);
@@ -247,14 +243,6 @@ impl Reconciler {
             published.annotations.push((store_ports::ANNOTATION, ports.join(",")));
         }
         published
-    }
-
-    fn read_addresses(&mut self) -> Result<()> {
-        let all = held_addresses()?;
-        self.held = all.iter().map(|address| (address.link, address.net.addr())).collect();
-        let steady = all.iter().filter(|it| it.is_lasting && it.net.prefix_len() < it.net.max_prefix_len());
-        self.steady = steady.map(|address| address.net.addr()).collect();
-        Ok(())
     }
 
     pub(crate) fn mesh(&self) -> crate::capture::Mesh {
@@ -321,12 +309,12 @@ impl Reconciler {
 }
 
 /// Without those of the link, of which each pod's device has one. A macvlan counts as its card: keepalived can put its addresses there.
-fn held_addresses() -> Result<Vec<Address>> {
+fn held_addresses() -> Result<Vec<(u32, IpAddr)>> {
     let mut netlink = Netlink::open()?;
     let cards: BTreeMap<u32, u32> =
         netlink.links()?.into_iter().filter_map(|link| Some((link.index, link.card?))).collect();
     let card = |device| cards.get(&device).copied().unwrap_or(device);
     let is_of_link = |address: &Address| matches!(address.net.addr(), IpAddr::V6(ip) if ip.is_unicast_link_local());
     let usable = netlink.all_addresses()?.into_iter().filter(|address| !address.is_tentative && !is_of_link(address));
-    Ok(usable.map(|address| Address { link: card(address.link), ..address }).collect())
+    Ok(usable.map(|address| (card(address.link), address.net.addr())).collect())
 }

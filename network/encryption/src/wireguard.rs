@@ -7,6 +7,7 @@ mod lapses;
 mod plan;
 mod rotation;
 mod routes;
+mod sources;
 mod userspace;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -121,6 +121,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("an external address", ways::an_external_address_is_covered)
         .step("forged for a load balancer", ways::a_load_balancer_takes_no_forged_packet)
         .step("a floating address", ways::a_floating_address_is_covered)
+        .step("a second subnet", ways::a_second_subnet_keeps_its_source)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }

@@ -4,7 +4,7 @@ use std::fmt::Write as _;
 use std::process::ExitCode;
 use std::time::Duration;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use api::{EncryptionOfNode, EncryptionStatus, WireguardStatus, paths};
 use cli_support::output::{Form, columns, print, width};
 use cli_support::view::View;
@@ -59,6 +59,7 @@ async fn rotate(view: &View, force: bool, timeout: Duration) -> Result<ExitCode>
         view.socket.post(&format!("{}?force={force}", paths::ENCRYPTION_ROTATION)).await?;
     while let Some(wireguard) = status.wireguard.as_ref().filter(|it| !it.rotation.is_empty()) {
         if runtime::now() - began > timeout {
+            ensure!(!wireguard.rotation_waits_for.is_empty(), "the rotation is not done yet, and goes on by itself");
             bail!(
                 "the rotation is not done yet, and goes on when these have followed: {}. Their agents and this one must run, and reach the store. \
                  With --force they lose this node until then",

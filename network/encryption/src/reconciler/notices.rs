@@ -33,13 +33,18 @@ impl Reconciler {
     /// Other nodes probably have the same options.
     fn uncovered_address(&self) -> Option<Alarm> {
         let options = &self.config.options;
-        let is_meant = |ip: &IpAddr| !options.encryption_clear_addresses.iter().any(|range| range.contains(*ip));
+        let may_be_clear = |ip: &IpAddr| options.encryption_clear_addresses.iter().any(|range| range.contains(*ip));
+        let is_meant = |ip: &IpAddr| options.encrypt_node || !may_be_clear(ip);
+        let (result, advice) = match options.encrypt_node {
+            true => ("other nodes and their pods do not reach it", "set --ipv6-node if it is the node's own"),
+            false => ("pods' packets for it are NOT encrypted", "allow it by --encryption-clear-addresses"),
+        };
         let is_published = |ip: &IpAddr| self.floating.iter().any(|address| address.ip == *ip);
         let first =
             floating::of_own(&self.own, &self.held).into_iter().filter(is_meant).find(|ip| !is_published(ip))?;
         let text = format!(
-            "pods' packets for {first} are NOT encrypted, because this node has more than {} addresses that its record lacks: list \
-             those that stay as ExternalIPs of the Node, or allow it by --encryption-clear-addresses",
+            "{first} is not published, so {result}. This node has more than {} addresses that its record lacks: list \
+             those that stay as ExternalIPs of the Node, or {advice}",
             FloatingAddress::MOST
         );
         Some(Alarm::notice("encryption/floating-address", text))

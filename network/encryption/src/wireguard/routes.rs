@@ -2,16 +2,16 @@
 //!
 //! With routes, the host knows the smaller MTU and chooses a source that the peer accepts, whichever device it would have used.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use anyhow::Result;
 use datapath::encryption::{ENCRYPTED_MARK, Protected};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
-use model::{AddressKind, Node};
 use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
+use super::sources::Sources;
 use crate::kernel_rows::KernelRows;
 use crate::reconciler::Round;
 use crate::{Config, floating, net, store_ports};
@@ -36,6 +36,7 @@ const UDP: u8 = 17;
 pub(super) struct Routes {
     routes: KernelRows<(u32, IpNet), NextHop>,
     rules: Option<Vec<Rule>>,
+    sources: Sources,
 }
 
 pub(super) fn remove(netlink: &mut Netlink) -> Result<()> {
@@ -50,13 +51,14 @@ impl Routes {
     pub(super) fn read(&mut self, netlink: &mut Netlink) -> Result<()> {
         self.routes.read(netlink.table_routes(&TABLES)?);
         self.rules = None;
+        self.sources = Sources::default();
         Ok(())
     }
 
     /// `devices` has the interface for each peer.
     pub(super) fn write(&mut self, config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> Result<()> {
         let mut netlink = Netlink::open()?;
-        let mut steps = self.routes.steps(&routes(config, round, devices, main), round.is_complete);
+        let mut steps = self.routes.steps(&routes(config, round, &mut self.sources, devices, main), round.is_complete);
         // The default routes come after the exceptions.
         steps.put.sort_by_key(|((_, destination), _)| destination.prefix_len() == 0);
         for ((table, destination), hop) in steps.put {
@@ -74,27 +76,32 @@ impl Routes {
     }
 }
 
-/// The source that peers accept for IPv4, and for IPv6.
-fn sources(config: &Config, own: &Node) -> [Option<IpAddr>; 2] {
-    let routers = own.ips(AddressKind::CiliumInternalIp).filter(|_| config.datapath.native_routing);
-    let all: Vec<_> = own.ips(AddressKind::InternalIp).chain(routers).collect();
-    [false, true].map(|is_ipv6| all.iter().copied().find(|ip| ip.is_ipv6() == is_ipv6))
-}
-
 /// Each behind its table.
 fn clear_ports<'a>(config: &'a Config, round: &'a Round<'_>) -> impl Iterator<Item = (u32, u16)> + 'a {
     let ports = config.datapath.clear_ports.iter().chain(round.store_ports).copied();
     (LACK_CLEAR_PORT..).zip(ports).filter(|(_, port)| *port != 0)
 }
 
-fn routes(config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> BTreeMap<(u32, IpNet), NextHop> {
-    let (sources, mut routes) = (sources(config, round.own), BTreeMap::new());
+fn routes(
+    config: &Config,
+    round: &Round<'_>,
+    sources: &mut Sources,
+    devices: &[u32],
+    main: u32,
+) -> BTreeMap<(u32, IpNet), NextHop> {
+    let mut routes = BTreeMap::new();
+    let floating: BTreeSet<IpAddr> = round.peers.iter().flat_map(|peer| peer.floating.iter().copied()).collect();
     let mut add = |table, destination: IpNet, device: Option<u32>| {
         let is_ipv6 = destination.addr().is_ipv6();
         if !floating::has_family(round.own, is_ipv6) {
             return;
         }
-        let source = sources[usize::from(is_ipv6)].or_else(|| round.sources.towards(destination.addr()));
+        // A peer with floating addresses also accepts ours.
+        let recorded = Sources::recorded(config, round, destination.addr());
+        let source = match recorded.filter(|_| !floating.contains(&destination.addr())) {
+            Some(recorded) => Some(recorded),
+            None => sources.usual(round, destination.addr()).or(recorded),
+        };
         match device {
             Some(index) => _ = routes.insert((table, destination), NextHop::Device { index, source }),
             // Of two records with one address, the one that encrypts counts.

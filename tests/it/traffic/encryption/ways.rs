@@ -279,7 +279,23 @@ pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
     let further =
         |verb: &str| other.run(&format!("for n in $(seq 32); do ip address {verb} 198.51.100.$n/32 dev eth0; done"));
     further("add")?;
-    shows(mesh, "east-2", "are NOT encrypted, because this node has more than 32 addresses")?;
+    shows(mesh, "east-2", "This node has more than 32 addresses")?;
     further("del")?;
     other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
+}
+
+/// Regression: with node encryption a node sent from its main address, so filters for the subnet and clients of UDP refused it.
+pub(super) fn a_second_subnet_keeps_its_source(cluster: &Cluster) -> Result<()> {
+    let change = |verb: &str| {
+        let mut nodes = cluster.nodes.iter().zip([11, 12]);
+        nodes.try_for_each(|(node, host)| node.run(&format!("ip address {verb} 172.31.0.{host}/24 dev eth0")).map(drop))
+    };
+    change("add")?;
+    let node = &cluster.nodes[0];
+    wait_until("the route leads into WireGuard, from the subnet", SETTLE, || {
+        let route = node.run("ip route get 172.31.0.12")?;
+        ensure!(route.contains("causeway_wg0") && route.contains("src 172.31.0.11"), "{route}");
+        node.connect((Ipv4Addr::new(172, 31, 0, 12), PORT).into())?.echo()
+    })?;
+    change("del")
 }
