@@ -165,6 +165,7 @@ mod tests {
                 resources,
                 tenant: namespace.into(),
                 memory: 0,
+                tenants_memory: 0,
                 host_ports: Vec::new(),
                 listeners,
                 backends,

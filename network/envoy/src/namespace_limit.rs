@@ -19,7 +19,7 @@ pub(crate) fn apply(
     let mut beyond = Vec::new();
     for config in in_order {
         let left = room.entry(&config.tenant).or_insert(limit.bytes());
-        match left.checked_sub(config.memory) {
+        match left.checked_sub(config.tenants_memory) {
             Some(rest) => *left = rest,
             None => beyond.push(config.name.clone()),
         }

@@ -28,6 +28,8 @@ pub struct EnvoyConfig {
     pub tenant: Arc<str>,
     /// About how many bytes of Envoy's memory they take.
     pub memory: usize,
+    /// The part of it that counts for the tenant. Other namespaces have asked for the rest.
+    pub tenants_memory: usize,
     /// Of the listeners with an address of their own, on the host's network.
     pub host_ports: Vec<u16>,
     /// The names of the listeners among them.

@@ -14,6 +14,8 @@ pub const PER_BYTE_OF_JSON: usize = 10;
 /// Each context of TLS parses the authorities that it trusts for itself.
 pub const PER_BYTE_OF_AUTHORITIES: usize = 4;
 const PER_BYTE_OF_CHAIN: usize = 2;
+/// For a certificate within an object, whose names nobody counts.
+const PER_BYTE_OF_NAMES: usize = 16;
 /// Of a certificate with its chain. Those who plan a listener do not see its Secrets, and reckon with this.
 pub const MAX_CHAIN_BYTES: usize = 16 << 10;
 /// Each context loads each of its certificates for itself.
@@ -68,7 +70,8 @@ fn parsed<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usi
     let of_field = |(name, inner): (&String, &Value)| match name.as_str() {
         "trusted_ca" if inner["filename"].is_string() => SYSTEM_AUTHORITIES * PER_BYTE_OF_AUTHORITIES,
         "trusted_ca" | "crl" => inline_bytes(inner) * PER_BYTE_OF_AUTHORITIES,
-        "certificate_chain" => inline_bytes(inner) * PER_BYTE_OF_CHAIN,
+        "certificate_chain" => inline_bytes(inner) * PER_BYTE_OF_NAMES,
+        "private_key" => inline_bytes(inner) * PER_BYTE_OF_CHAIN,
         "validation_context_sds_secret_config" => named(inner),
         "tls_certificate_sds_secret_configs" => items(inner).map(|config| CERTIFICATE + named(config)).sum(),
         "tls_certificates" => items(inner).map(|inline| CERTIFICATE + parsed(inline, secret)).sum(),
@@ -127,6 +130,7 @@ mod tests {
         let secret = json!({"tls_certificate": {"certificate_chain": large}});
         for context in [
             json!({"validation_context": {"trusted_ca": large}}),
+            json!({"tls_certificates": [{"private_key": large}]}),
             json!({"combined_validation_context": {"default_validation_context": {"crl": large}}}),
             json!({"tls_certificate_sds_secret_configs": [{"name": "own"}]}),
             json!({"tls_certificate_sds_secret_configs": vec![json!({"name": "demo/unseen"}); 5]}),

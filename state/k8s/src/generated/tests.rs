@@ -370,7 +370,7 @@ fn a_gateway_is_not_charged_for_the_sets_of_other_namespaces() {
     assert_eq!(with_status(&plan, "Gateways of others"), ["guest"].into());
     let memory = |made: &Arc<Value>| match parse(&Document::of_api(Value::clone(made)), &options).1 {
         Verdict::Taken(object, _) => match *object {
-            Object::Routing(row) => row.config().map(|config| config.memory),
+            Object::Routing(row) => row.config().map(|config| config.tenants_memory),
             _ => None,
         },
         _ => None,
@@ -386,7 +386,7 @@ fn a_gateway_is_not_charged_for_the_routes_of_other_namespaces() {
     let options = options(|_| {});
     let memory = |object: &Arc<Value>| match parse(&Document::of_api(Value::clone(object)), &options).1 {
         Verdict::Taken(object, _) => match *object {
-            Object::Routing(row) => row.config().map(|config| config.memory),
+            Object::Routing(row) => row.config().map(|config| config.tenants_memory),
             _ => None,
         },
         _ => None,

@@ -43,6 +43,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         backend_ports: Vec::new(),
         tenant: Arc::clone(&key.namespace),
         memory: xds::memory_of(&checked, text.len()),
+        tenants_memory: 0,
         host_ports: checked.resources.iter().filter_map(xds::host_port).collect(),
         resources: text.into(),
         listeners: checked.listeners,
@@ -53,13 +54,14 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     for at in services? {
         config.services.push(redirect(&at, &config)?);
     }
+    // Each family has a copy.
+    config.memory = config.memory.saturating_mul(1 + usize::from(config.keeps_source));
+    config.tenants_memory = config.memory;
     if config.tenant.is_empty() && value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1 {
         config.tenant = config.services.first().map_or("", |first| first.service.namespace()).into();
         let own = value["metadata"]["annotations"][gateway::OWN_PERCENT].as_str().and_then(|text| text.parse().ok());
-        config.memory = (config.memory / 100).saturating_mul(own.unwrap_or(100));
+        config.tenants_memory = (config.memory / 100).saturating_mul(own.unwrap_or(100));
     }
-    // Each family has a copy.
-    config.memory = config.memory.saturating_mul(1 + usize::from(config.keeps_source));
     for at in backends? {
         let mut fields = at.fields()?;
         let service = service(&at, &mut fields, &key.namespace)?;
