@@ -121,6 +121,7 @@ pub(crate) fn add(
     if let Some((mut shared, service)) = shared.zip(shared_service) {
         if is_enforced {
             owners.keep_from_passthrough(&mut shared, has_room);
+            owners.close_those_without_room(&mut shared, has_room);
         }
         let mut object =
             config(&EnvoyConfigName { namespace: "".into(), name: NAME.into() }, &shared, &service, options);

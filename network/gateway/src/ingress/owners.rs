@@ -1,11 +1,12 @@
 //! Gives each host name of the shared Ingresses to the namespace that serves it, or else to that of the oldest Ingress that would.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use model::Ingress;
 use serde_json::Value;
 
-use super::hosts::{Hosts, Tls, wildcard_of};
+use super::hosts::{DefaultHosts, Hosts, Tls, wildcard_of};
 use crate::host_ports::Held;
 
 /// Of the owner's Ingress: the namespaces that may add rules for its hosts, or `*`.
@@ -16,6 +17,10 @@ const HOLDERS: &str = "causeway/host-owners";
 
 /// How many hosts without room that annotation has. All annotations of an object may have 256 KiB.
 const MAX_WAITING: usize = 200;
+/// What the object has left for hosts that it only refuses. Each takes a chain, and has its name there and in both tables.
+const SPARE_BYTES: usize = 150_000;
+const CLOSED_BYTES: usize = 130;
+const CLOSED_COPIES: usize = 5;
 
 /// Who has been served until now.
 #[derive(Debug, Clone, Default)]
@@ -85,17 +90,48 @@ impl<'a> Owners<'a> {
     /// Closes TLS for the hosts whose connections another namespace would get by a wider name.
     pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
         for (host, owner) in self.0.iter().filter(|(_, owner)| has_room(owner)) {
-            if let Some(Tls::Passed(Some(backend))) = listener.tls_for(host)
-                && !admits(owner, backend.service.namespace())
-            {
-                listener.tls.insert(Some((*host).to_owned()), Tls::Passed(None));
-            }
+            close_passthrough(listener, host, owner);
         }
+    }
+
+    /// Refuses the hosts without room that a wider rule would get. The namespaces take turns, until the spare bytes are used up.
+    pub(super) fn close_those_without_room(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
+        let has_wider_rule = |host: &str| {
+            let has_paths = |name| listener.paths.contains_key(&name);
+            has_paths(None) || has_paths(wildcard_of(host)) || matches!(listener.tls_for(host), Some(Tls::Passed(_)))
+        };
+        let waiting = self.0.iter().filter(|(host, owner)| !has_room(owner) && !host.starts_with('*'));
+        let mut turns = BTreeMap::<&str, usize>::new();
+        let mut in_turn = Vec::new();
+        for (host, owner) in waiting.filter(|(host, _)| has_wider_rule(host)) {
+            let turn = turns.entry(&owner.namespace).or_default();
+            *turn += 1;
+            in_turn.push((*turn, *host, *owner));
+        }
+        in_turn.sort_by_key(|(turn, ..)| *turn);
+        let mut room = SPARE_BYTES;
+        let mut names = BTreeMap::<_, Vec<String>>::new();
+        for (_, host, owner) in in_turn {
+            let Some(rest) = room.checked_sub(CLOSED_BYTES + CLOSED_COPIES * host.len()) else { break };
+            room = rest;
+            close_passthrough(listener, host, owner);
+            names.entry(Arc::clone(&owner.namespace)).or_default().push(host.to_owned());
+        }
+        let without_paths = |(namespace, names)| DefaultHosts { namespace, names, paths: Vec::new() };
+        listener.default_hosts.extend(names.into_iter().map(without_paths));
     }
 
     fn owner_of(&self, host: &str) -> Option<&'a Ingress> {
         let wildcard = || self.0.get(wildcard_of(host)?.as_str());
         self.0.get(host).or_else(wildcard).copied()
+    }
+}
+
+fn close_passthrough(listener: &mut Hosts, host: &str, owner: &Ingress) {
+    if let Some(Tls::Passed(Some(backend))) = listener.tls_for(host)
+        && !admits(owner, backend.service.namespace())
+    {
+        listener.tls.insert(Some(host.to_owned()), Tls::Passed(None));
     }
 }
 

@@ -34,14 +34,16 @@ pub(super) fn left_out<'a>(
             wildcards.entry(host.as_str()).or_insert(tls.secret.as_ref());
         }
     }
-    let has_tls = ingresses.iter().any(|ingress| !ingress.tls.is_empty());
+    let is_fair = options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
+    // One namespace's first certificate must not raise the price for all others.
+    let has_tls = is_fair || ingresses.iter().any(|ingress| !ingress.tls.is_empty());
     let costs: Vec<Cost> = ingresses.iter().map(|it| cost(it, has_tls, &wildcards, closed, options)).collect();
     let parts = ingresses.iter().enumerate().map(|(position, ingress)| Part {
         position,
         namespace: &ingress.namespace,
         size: costs[position].text,
     });
-    let positions = if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+    let positions = if is_fair {
         let mut parts: Vec<Part<'_>> = parts.collect();
         for part in &mut parts {
             part.size += OWNER_BYTES * ingresses[part.position].paths.len();

@@ -278,3 +278,52 @@ fn costly_expressions_close_only_the_shared_ingresses_of_their_namespace() {
     assert_eq!(losers(&made), ["b"]);
     assert_eq!(made.objects[0]["metadata"]["annotations"][gateway::OWN_PERCENT], "0");
 }
+
+/// Hosts of the namespace `a`, each with an Ingress of 20 paths.
+fn many_paths(hosts: usize) -> Vec<Value> {
+    let one = |number: usize| {
+        let mut object = of("a", &format!("h{number:03}.test"), None);
+        let paths = &mut object["spec"]["rules"][0]["http"]["paths"];
+        let path = |it: usize| {
+            let mut path = paths[0].clone();
+            path["path"] = format!("/{it}").into();
+            path
+        };
+        *paths = (0..20).map(path).collect();
+        object
+    };
+    (0..hosts).map(one).collect()
+}
+
+#[test]
+fn the_first_certificate_takes_no_room_from_another_namespace() {
+    let left_out = |certified| {
+        let all = [many_paths(300), vec![of("b", "shop.test", certified)]].concat();
+        plan(&all, &shared()).problems.len()
+    };
+    assert!(left_out(None).abs_diff(left_out(Some("shop.test"))) <= 1);
+}
+
+#[test]
+fn a_host_without_room_goes_to_no_wider_rule() {
+    let mut for_all = at(of("b", "all", None), "Prefix", "/");
+    for_all["spec"]["rules"][0]["host"].take();
+    let mut passing = of("b", "*.test", None);
+    passing["metadata"]["annotations"]["ingress.cilium.io/tls-passthrough"] = "enabled".into();
+    passing["spec"]["rules"][0]["http"]["paths"][0]["path"] = "/".into();
+    passing["spec"]["rules"][0]["http"]["paths"][0]["pathType"] = "Prefix".into();
+    let made = plan(&[many_paths(400), vec![for_all, passing]].concat(), &shared());
+    assert_eq!(losers(&made), ["a"]);
+    assert_eq!(answer(&made.objects[0], "h399.test", "/1"), "404");
+    assert!(chain(&made, "h399.test").is_some_and(|chain| !chain.contains("b:")));
+}
+
+/// A rule that names its listener gets a whole copy.
+#[test]
+fn the_shared_object_has_its_size_though_its_namespace_does_not_pay() {
+    let made = plan(&many_paths(10), &shared());
+    let crate::Verdict::Taken(taken, _) = verdict(&made.objects[0], &shared()) else { panic!("it is refused") };
+    let crate::Object::Routing(row) = *taken else { panic!("it is no configuration") };
+    let config = row.config().unwrap();
+    assert!(config.tenants_memory == 0 && config.memory > 200_000, "{}", config.memory);
+}
