@@ -172,6 +172,15 @@ pub struct LeftOut {
 /// How many left out backends an error names.
 const MAX_NAMED: usize = 3;
 
+// === impl ClaimError ===
+
+impl ClaimError {
+    /// Whether an ordinary cluster causes this by a further address on a node's card, and takes nothing from anybody.
+    pub(crate) fn is_harmless(&self) -> bool {
+        matches!(self, Self::NodeAddress { why: AddressError::FloatsElsewhere { .. }, .. })
+    }
+}
+
 // === impl AddressOwner ===
 
 impl fmt::Display for AddressOwner {

@@ -4,7 +4,7 @@ use std::fmt::Display;
 
 use runtime::printable;
 use statedb::{Row, Snapshot};
-use tables::Rejected;
+use tables::{Alarm, Rejected};
 
 use super::quarantine::Kept;
 use super::{Core, Effect};
@@ -93,6 +93,11 @@ impl<D: Decode> Core<D> {
         }
         let named = self.quarantine.claims().take(MAX_NAMED).map(|(name, why)| format!("{}{name}: {why}", self.prefix));
         let (list, more) = (named.collect::<Vec<_>>().join("; "), if count > MAX_NAMED { "; and more" } else { "" });
+        if self.quarantine.claims().all(|(_, why)| why.is_harmless()) {
+            let message =
+                printable(&format!("{count} nodes of {cluster} have addresses that are not used: {list}{more}"));
+            return self.effects.push_back(Effect::Alarm(Alarm::notice(self.alarm_name("claims"), message)));
+        }
         let message = format!("{cluster} claims what is not its own, in {count} keys: {list}{more}");
         self.alarm("claims", message);
     }

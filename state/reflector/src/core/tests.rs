@@ -385,6 +385,20 @@ impl crate::ClaimValidator for Wall {
 }
 
 #[test]
+fn an_address_that_floats_in_another_network_is_only_a_notice() {
+    let (ip, cluster) = ("fd77::1".parse().unwrap(), "east".parse().unwrap());
+    let why = crate::AddressError::FloatsElsewhere { prefix: model::Prefix::host(ip), cluster };
+    let stolen = ClaimError::ReservedIdentity(model::NumericIdentity::new(1));
+    let mut core = Bench::new().core;
+    for (name, claim, is_notice) in [("a", ClaimError::NodeAddress { ip, why }, true), ("b", stolen, false)] {
+        core.quarantine.add_claim(name, claim, Kept::Nothing);
+        core.alarm_claims();
+        let Some(Effect::Alarm(alarm)) = core.effects.pop_back() else { panic!("there is no alarm") };
+        assert_eq!(alarm == Alarm::notice(alarm.name.clone(), alarm.message.clone()), is_notice);
+    }
+}
+
+#[test]
 fn claims_are_judged_again_when_others_say_more() {
     let mut bench = Bench::new();
     let wall = Arc::new(Wall(false.into()));
