@@ -28,6 +28,8 @@ pub struct Rule {
     pub protocol: Option<u8>,
     pub source_port: Option<u16>,
     pub destination_port: Option<u16>,
+    /// Packets that have this mark under this mask.
+    pub with_mark: Option<(u32, u32)>,
     /// Packets that do not have this mark under this mask. The kernel negates the whole rule, so it must stand alone.
     pub without_mark: Option<(u32, u32)>,
     pub target: RuleTarget,
@@ -143,8 +145,8 @@ fn rule_message(rule: &Rule) -> RuleMessage {
         header.src_len = from.prefix_len();
         attributes.push(RuleAttribute::Source(from.network()));
     }
-    if let Some((mark, mask)) = rule.without_mark {
-        header.flags |= RuleFlags::Invert;
+    header.flags.set(RuleFlags::Invert, rule.without_mark.is_some());
+    if let Some((mark, mask)) = rule.without_mark.or(rule.with_mark) {
         attributes.extend([RuleAttribute::FwMark(mark), RuleAttribute::FwMask(mask)]);
     }
     let range = |port| RulePortRange { start: port, end: port };
@@ -177,8 +179,8 @@ fn as_rule(row: &RouteNetlinkMessage) -> Option<Rule> {
             RuleAttribute::IpProtocol(protocol) => rule.protocol = Some(u8::from(*protocol)),
             RuleAttribute::SourcePortRange(range) => rule.source_port = Some(range.start),
             RuleAttribute::DestinationPortRange(range) => rule.destination_port = Some(range.start),
-            RuleAttribute::FwMark(mark) => rule.without_mark.get_or_insert_default().0 = *mark,
-            RuleAttribute::FwMask(mask) => rule.without_mark.get_or_insert_default().1 = *mask,
+            RuleAttribute::FwMark(mark) => rule.with_mark.get_or_insert_default().0 = *mark,
+            RuleAttribute::FwMask(mask) => rule.with_mark.get_or_insert_default().1 = *mask,
             RuleAttribute::Goto(priority) => rule.target = RuleTarget::Goto(*priority),
             RuleAttribute::Table(table) if header.action == RuleAction::ToTable => {
                 rule.target = match attributes.contains(&RuleAttribute::SuppressPrefixLen(0)) {
@@ -188,6 +190,9 @@ fn as_rule(row: &RouteNetlinkMessage) -> Option<Rule> {
             }
             _ => {}
         }
+    }
+    if header.flags.contains(RuleFlags::Invert) {
+        rule.without_mark = rule.with_mark.take();
     }
     attributes.contains(&RuleAttribute::Protocol(PROTOCOL)).then_some(rule)
 }
