@@ -119,6 +119,7 @@ fn datapath_config(args: &Args, own: &model::Node, mtu: u32) -> Result<datapath:
     config.ipv6_underlay = args.has_ipv6_underlay();
     config.host_firewall = args.enable_host_firewall;
     config.envoy_config = args.gateway.uses_configs();
+    config.refuses_envoy_loops = config.envoy_config && args.defaults().have(NewDefault::EnvoyLimitsForNamespaces);
     config.aggregates = controllers::policy_options(args).aggregates;
     config.audit = args.policy_audit_mode;
     config.lb_max = controllers::service_sizes(args).entries.try_into()?;

@@ -26,6 +26,8 @@ pub enum EncryptedList {
     Pods = 0,
     /// Only pods are held to these: a host that has left must be able to join again.
     Nodes = 1,
+    /// Addresses of this node from which its peers accept nothing through WireGuard.
+    Unpublished = 2,
 }
 
 /// Another node, under each of its internal addresses.

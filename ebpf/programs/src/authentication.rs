@@ -6,7 +6,7 @@ use crate::{
     ipcache,
     maps::{AUTH, TUNNELS},
 };
-use ebpf_abi::{Proof, is_numbered_tunnel, reserved};
+use ebpf_abi::{IpcacheEntry, Proof, is_numbered_tunnel, is_remote_node, reserved};
 
 #[inline(always)]
 pub fn is_proved<F: Family>(identity: u32, addr: F::Addr) -> bool {
@@ -34,7 +34,11 @@ fn look_up<F: FamilyMaps>(identity: u32, addr: &F::Addr) -> bool {
     if identity == reserved::HOST || F::endpoints().get_ptr(addr).is_some() {
         return true;
     }
-    let tunnel = ipcache::resolve::<F>(addr).tunnel;
+    let IpcacheEntry { identity: of_address, tunnel, .. } = ipcache::resolve::<F>(addr);
+    // A node port passes on the identity of a client on any node, for which this node's proof says nothing.
+    if is_remote_node(of_address) {
+        return false;
+    }
     // SAFETY: the value is copied at once.
     let node =
         if is_numbered_tunnel(tunnel) { unsafe { TUNNELS.get(tunnel) }.copied() } else { Some(V4::widen(tunnel)) };

@@ -118,6 +118,13 @@ pub fn exempts_translated_reply<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>)
     is_exempt
 }
 
+/// Whether the peer behind this device would refuse an address of this node. The masquerading of kube-proxy or Docker ignores the
+/// source of a route, and at a device without an address takes the host's first one.
+#[inline(never)]
+pub fn refuses_source<F: Family>(skb: Skb, packet: &Packet<F>) -> bool {
+    is_at_wireguard(skb) && ranges::contain::<F>(&ENCRYPTED_RANGES, EncryptedList::Unpublished as u16, packet.saddr())
+}
+
 /// Notes for events whether a packet to this identity on the node at `tunnel` will be encrypted.
 #[inline(always)]
 pub fn note_way(trace: &mut TraceContext, tunnel: u32, identity: u32) {

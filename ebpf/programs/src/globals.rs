@@ -87,6 +87,7 @@ globals! {
     EGRESS_GATEWAY: u8 = 0;
     HOST_FIREWALL: u8 = 0;
     ENVOY_CONFIG: u8 = 0;
+    REFUSES_ENVOY_LOOPS: u8 = 0;
     ANNOUNCES: u8 = 0;
     BANDWIDTH: u8 = 0;
     /// Sets of each flow cache; 0: there is none.

@@ -5,14 +5,15 @@
 
 use crate::{
     clock, ct, event,
+    family::ETH,
     family_maps::FamilyMaps,
     fault::{Fault, fault},
     generations,
-    globals::{CT_SYN, EGRESS_GATEWAY, SERVES_OUTSIDE},
+    globals::{CT_SYN, EGRESS_GATEWAY, SERVES_OUTSIDE, WIREGUARD},
     host_routing,
     packet::{Icmp, Packet, RST, UNKNOWN},
     rewrite::{self, Rewrite},
-    skb::{Buffer, Skb},
+    skb::{Buffer, Skb, l3},
     source_port,
     subprogram::subprogram,
 };
@@ -27,7 +28,9 @@ const TRIES: u32 = 32;
 /// Whether anything of this family is translated at the node's devices.
 #[inline(always)]
 pub fn is_on<F: FamilyMaps>() -> bool {
-    (SERVES_OUTSIDE.load() | EGRESS_GATEWAY.load() != 0 || F::masquerades()) && !F::is_none(&F::router())
+    let may_be_wireguard = WIREGUARD.load() != 0 && l3() != ETH;
+    let is_needed = SERVES_OUTSIDE.load() | EGRESS_GATEWAY.load() != 0 || F::masquerades() || may_be_wireguard;
+    is_needed && !F::is_none(&F::router())
 }
 
 /// Whether a packet at one of the node's devices may need a translation.

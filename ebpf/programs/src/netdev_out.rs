@@ -110,6 +110,9 @@ fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i
 /// Decides on a new flow, and sets the source of [`Packet::target`].
 #[inline(always)]
 fn needs_entry<F: Parse>(skb: Skb, packet: &mut Packet<F>, trace: &mut TraceContext) -> Result<bool, Fault> {
+    if encryption::is_on() && encryption::refuses_source(skb, packet) {
+        return Ok(source_address::choose(skb, packet));
+    }
     if F::in_pod_cidr(&packet.saddr()) != Some(true) && ipcache::is_of_host::<F>(&packet.saddr()) {
         // The host's own flows compete for the same ports.
         return Ok(

@@ -7,7 +7,7 @@ use crate::{
     envoy_config, event,
     family::{Family, V4, V6},
     family_maps::FamilyMaps,
-    globals::{BALANCES_POD_SOCKETS, NETNS_COOKIE, REPLACES_KUBE_PROXY},
+    globals::{BALANCES_POD_SOCKETS, NETNS_COOKIE, REFUSES_ENVOY_LOOPS, REPLACES_KUBE_PROXY},
     ipcache,
     maps::{POD_NAMESPACES, SOCKETS},
     packet::{TCP, UDP},
@@ -20,7 +20,9 @@ use aya_ebpf::{
     programs::SockAddrContext,
 };
 use core::ptr::{null_mut, read_volatile, write_volatile};
-use ebpf_abi::{Addr6, CtKey, ReverseNat, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved};
+use ebpf_abi::{
+    Addr6, CtKey, Mark, ReverseNat, ServiceEntry, ServiceFlags, ServiceKey, ServiceScope, SocketKey, reserved,
+};
 
 const ALLOW: i32 = 1;
 /// The system call fails with EPERM.
@@ -91,6 +93,11 @@ fn balance<S: Family, F: FamilyMaps>(call: Call, addr: F::Addr, is_of_node: bool
         call.set_peer::<S>(F::widen(F::router()), 0);
         return if proto == TCP { ALLOW } else { DENY };
     };
+    // A backend with the address of a listener would make Envoy connect to itself until it has no descriptors left.
+    if REFUSES_ENVOY_LOOPS.load() != 0 && call.mark().is_upstream() && envoy_config::is_own_address::<F>(&backend.addr)
+    {
+        return DENY;
+    }
     let port = envoy_config::port_for_node::<F>(&backend.addr, backend.port);
     let socket = SocketKey { cookie, addr: F::widen(backend.addr), port, pad: [0; 3] };
     // Only the first of a socket's datagrams is reported.
@@ -162,6 +169,12 @@ impl Call {
         BALANCES_POD_SOCKETS.load() != 0
             && self.protocol() == Some(TCP)
             && POD_NAMESPACES.get_ptr(unsafe { bpf_get_netns_cookie(self.0.cast()) }).is_some()
+    }
+
+    #[inline(always)]
+    fn mark(self) -> Mark {
+        // SAFETY: as in `protocol`; these calls always have a socket.
+        Mark(unsafe { read_volatile(&raw const (*read_volatile(&raw const (*self.0).__bindgen_anon_1.sk)).mark) })
     }
 
     #[inline(always)]

@@ -79,6 +79,8 @@ pub struct Config {
     pub host_firewall: bool,
     /// Envoy has listeners at the node's ingress addresses.
     pub envoy_config: bool,
+    /// Whether those listeners are kept from reaching each other through Services.
+    pub refuses_envoy_loops: bool,
     /// `--enable-l2-announcements`.
     pub announces: bool,
     /// The tunnel is Geneve, not VXLAN.
@@ -238,6 +240,7 @@ impl Config {
             egress_gateway: false,
             host_firewall: false,
             envoy_config: false,
+            refuses_envoy_loops: false,
             announces: false,
             geneve: false,
             geneve_option: false,

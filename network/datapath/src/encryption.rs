@@ -116,8 +116,9 @@ impl Maps {
     /// As above.
     pub fn ranges(&mut self) -> Result<Vec<EncryptedRange>, KernelError> {
         let read = |(key, _): &(Vec<u8>, Vec<u8>)| {
-            let is_of_pods = LpmKey::<Listed>::from_bytes(key)?.addr.rev_nat == EncryptedList::Pods as u16;
-            let list = if is_of_pods { EncryptedList::Pods } else { EncryptedList::Nodes };
+            let number = LpmKey::<Listed>::from_bytes(key)?.addr.rev_nat;
+            let lists = [EncryptedList::Pods, EncryptedList::Nodes, EncryptedList::Unpublished];
+            let list = lists.into_iter().find(|list| *list as u16 == number)?;
             Some(EncryptedRange { list, range: addr::range_of(key)? })
         };
         Ok(self.kernel.dump(MapId::EncryptedRanges)?.iter().filter_map(read).collect())

@@ -145,7 +145,7 @@ fn object(config: &Config, devices: Devices, link_header: u32) -> Result<Ebpf, E
 }
 
 /// The globals that turn a part of the programs on.
-fn switches(config: &Config) -> [(&'static str, bool); 28] {
+fn switches(config: &Config) -> [(&'static str, bool); 29] {
     [
         ("DUAL_STACK", config.dual_stack()),
         ("AUDIT", config.audit),
@@ -166,6 +166,7 @@ fn switches(config: &Config) -> [(&'static str, bool); 28] {
         ("EGRESS_GATEWAY", config.egress_gateway),
         ("HOST_FIREWALL", config.host_firewall),
         ("ENVOY_CONFIG", config.envoy_config),
+        ("REFUSES_ENVOY_LOOPS", config.refuses_envoy_loops),
         ("BANDWIDTH", config.bandwidth_manager),
         ("ENCAPSULATES", config.encapsulates),
         ("HOST_ROUTING", config.host_routing),

@@ -32,7 +32,8 @@ fn run(folder: &Path) -> Result<()> {
     let authority = Authority::new(&pki, Vec::new())?;
     let mut agent_flags = flags(authority.issue_for("all", names.to_vec())?);
     agent_flags.push(format!("--mesh-auth-ca-file={}", authority_file(&pki).display()));
-    agent_flags.push("--enable-hubble".to_owned());
+    agent_flags
+        .extend(["--enable-hubble", "--kube-proxy-replacement", "--cgroup-root=/nonexistent"].map(str::to_owned));
     let mut plan = Plan { agent_flags, ..crate::plan(folder, 2) };
     plan.clusters[1].nodes.truncate(1);
     let mut mesh = crate::mesh(plan)?;
@@ -55,6 +56,7 @@ fn run(folder: &Path) -> Result<()> {
     scene.expect([true; 3]).context("required")?;
     scene.has_flow("FORWARDED", "SPIRE")?;
     a_new_pod_of_a_known_pair_loses_no_packet(&mut scene)?;
+    a_node_port_lends_no_proof(&scene)?;
     proofs_outlive_agents(&mut scene)?;
 
     let stranger = Authority::new(&folder.join("stranger"), Vec::new())?;
@@ -111,6 +113,19 @@ fn a_new_pod_of_a_known_pair_loses_no_packet(scene: &mut Scene) -> Result<()> {
     new.exchange(scene.server.at(false, PORT))?;
     ensure!(scene.dropped()? == before, "a packet was dropped");
     Ok(())
+}
+
+/// Regression: a client of any node passed with the proof of the node whose port it used.
+fn a_node_port_lends_no_proof(scene: &Scene) -> Result<()> {
+    const NODE_PORT: u16 = 30_080;
+    let ports = json!([{"port": 80, "targetPort": PORT, "nodePort": NODE_PORT}]);
+    let spec = json!({"type": "NodePort", "selector": {"app": "server"}, "ports": ports});
+    let metadata = json!({"namespace": "demo", "name": "server"});
+    let service = json!({"apiVersion": "v1", "kind": "Service", "metadata": metadata, "spec": spec});
+    scene.mesh.manifests("east")?.write("service.yaml", &service.to_string())?;
+    let ([near, far, _], at) = (&scene.clients, (scene.mesh.node("east-2")?.ipv4, NODE_PORT).into());
+    wait_until("the port's own node has a proof", CONVERGE, || far.connect(at)?.echo())?;
+    near.is_dropped(at, Reason::NotAuthenticated)
 }
 
 fn proofs_outlive_agents(scene: &mut Scene) -> Result<()> {
