@@ -9,6 +9,9 @@ use model::{AddressKind, FloatingAddress, Node};
 use crate::net;
 use crate::peer::Peer;
 
+/// Of each family.
+const MOST_UNPUBLISHED: usize = 64;
+
 /// The addresses beside the node's internal ones that its record lacks. `held` are all that it has, each with its device.
 pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
     let internal: BTreeSet<IpAddr> = own.ips(AddressKind::InternalIp).collect();
@@ -16,6 +19,18 @@ pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
     let beside = held.iter().filter(|(card, _)| cards.contains(card)).map(|(_, ip)| *ip);
     let served = beside.filter(|ip| has_family(own, ip.is_ipv6()) && !ip.is_loopback());
     served.filter(|ip| own.addresses.iter().all(|recorded| recorded.ip != *ip)).collect()
+}
+
+/// The other addresses of the node, which its peers do not know. Masquerading takes the first of a family, and kube-proxy's IPVS adds thousands.
+pub(crate) fn unpublished(own: &Node, floating: &[FloatingAddress], held: &[(u32, IpAddr)]) -> Vec<IpAddr> {
+    let is_published = |ip: &IpAddr| {
+        own.addresses.iter().any(|recorded| recorded.ip == *ip)
+            || floating.iter().any(|address| address.ip == *ip)
+            || own.pod_cidrs().any(|range| range.contains(*ip))
+    };
+    let others = held.iter().map(|(_, ip)| *ip).filter(|ip| !ip.is_loopback() && !is_published(ip));
+    let ipv4 = others.clone().filter(IpAddr::is_ipv4).take(MOST_UNPUBLISHED);
+    ipv4.chain(others.filter(IpAddr::is_ipv6).take(MOST_UNPUBLISHED)).collect()
 }
 
 /// Whether the node or its pods have addresses of a family. The record may lack one for the node itself.

@@ -19,6 +19,7 @@ mod metrics;
 mod obstacle;
 mod options;
 mod peer;
+mod pools;
 mod published;
 mod reconciler;
 mod removals;

@@ -58,7 +58,7 @@ pub struct Options {
     /// Accept nothing in the clear from them
     #[arg(long, default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_encryption_strict_mode_ingress: bool,
-    /// Ranges of pod addresses, in which pods reach only nodes that are known [default: the cluster's pool]
+    /// Ranges of pod addresses, in which pods reach only nodes that are known; they replace the cluster's pool if they cover this node's pods
     #[arg(long, alias = "encryption-strict-mode-cidr", value_name = "CIDR,...", value_delimiter = ',')]
     pub encryption_strict_egress_cidr: Vec<Prefix>,
     /// IPv4 ranges of the cluster's pods, as the operator has them

@@ -11,7 +11,7 @@ use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
 use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
-use model::{FloatingAddress, NewDefault, Node, Source};
+use model::{AddressKind, FloatingAddress, NewDefault, Node, Prefix, Source};
 use netlink::{Address, Netlink};
 use statedb::Snapshot;
 use tables::NodeRow;
@@ -24,7 +24,7 @@ use crate::peer::Peer;
 use crate::removals::Removals;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
-use crate::{Config, Published, floating};
+use crate::{Config, Published, floating, pools};
 
 /// How often the kernel is read, to undo what others have changed.
 const COMPARE: Duration = Duration::from_secs(60);
@@ -35,6 +35,8 @@ const BEGINNING: Duration = Duration::from_secs(120);
 pub(crate) struct Round<'a> {
     pub(crate) own: &'a Node,
     pub(crate) own_floating: &'a [FloatingAddress],
+    /// The names of the devices that have the node's internal addresses.
+    pub(crate) own_cards: &'a [String],
     pub(crate) peers: &'a [Peer],
     pub(crate) store_ports: &'a [u16],
     /// The nodes of all clusters are known.
@@ -57,6 +59,7 @@ pub(crate) struct Reconciler {
     store_ports: StorePorts,
     /// The addresses on the node's devices when the kernel was last read, each with its device.
     held: Vec<(u32, IpAddr)>,
+    own_cards: Vec<String>,
     floating: Vec<FloatingAddress>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
@@ -85,6 +88,7 @@ impl Reconciler {
             removals: Removals::watch(kind)?,
             store_ports: StorePorts::default(),
             held: Vec::new(),
+            own_cards: Vec::new(),
             floating: Vec::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
@@ -134,7 +138,7 @@ impl Reconciler {
         let own_before = Arc::clone(&self.own);
         self.judge(nodes, now);
         if self.own.addresses != own_before.addresses {
-            self.held = held_addresses()?;
+            self.read_addresses()?;
         }
         let now_ms = runtime::wall().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         self.floating = floating::dated(&floating::of_own(&self.own, &self.held), &self.floating, &self.peers, now_ms);
@@ -145,6 +149,7 @@ impl Reconciler {
         let round = Round {
             own: &self.own,
             own_floating: &self.floating,
+            own_cards: &self.own_cards,
             peers: &self.peers,
             store_ports,
             is_complete,
@@ -157,16 +162,18 @@ impl Reconciler {
         // First, because a way in the clear must be open before a route leads there.
         let steps = self.rows.steps(&rows, is_complete);
         self.maps.change_peers(&steps.put, &steps.delete)?;
-        let given = &self.config.options.encryption_strict_egress_cidr;
-        let fixed = if given.is_empty() { &self.config.pools } else { given };
-        let fixed = fixed.iter().map(|range| EncryptedRange { list: EncryptedList::Pods, range: *range });
+        let fixed = pools::closed(&self.config, &self.own).into_iter();
+        let fixed = fixed.map(|range| EncryptedRange { list: EncryptedList::Pods, range });
+        let unpublished = floating::unpublished(&self.own, &self.floating, &self.held).into_iter();
+        let unpublished =
+            unpublished.map(|ip| EncryptedRange { list: EncryptedList::Unpublished, range: Prefix::host(ip) });
         let closed = Closed {
             is_strict: self.config.options.enable_encryption_strict_mode_egress,
             cover: self.config.floating_cover(),
             own_floating: &self.floating,
         };
         let of_peers = self.guard.ranges(&self.peers, &closed, now);
-        let ranges: BTreeMap<_, _> = of_peers.chain(fixed).map(|range| (range, ())).collect();
+        let ranges: BTreeMap<_, _> = of_peers.chain(fixed).chain(unpublished).map(|range| (range, ())).collect();
         let steps = self.ranges.steps(&ranges, is_complete);
         self.maps.change_ranges(&Vec::from_iter(steps.put.into_iter().map(|(range, ())| range)), &steps.delete)?;
         match &mut self.method {
@@ -185,11 +192,27 @@ impl Reconciler {
     fn read_kernel(&mut self) -> Result<()> {
         self.rows.read(self.maps.peers()?);
         self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
-        self.held = held_addresses()?;
+        self.read_addresses()?;
         let mut used = self.config.store_ports.borrow_and_update().clone();
         used.extend(&self.config.options.node_encryption_mesh_ports);
         self.store_ports = StorePorts::new(&used, &self.config.datapath.clear_ports);
         Ok(self.maps.set_store_ports(&self.store_ports.exempt)?)
+    }
+
+    /// Without those of the link, of which each pod's device has one. A macvlan counts as its card: keepalived can put its addresses there.
+    fn read_addresses(&mut self) -> Result<()> {
+        let mut netlink = Netlink::open()?;
+        let links = netlink.links()?;
+        let cards: BTreeMap<u32, u32> = links.iter().filter_map(|link| Some((link.index, link.card?))).collect();
+        let card = |device| cards.get(&device).copied().unwrap_or(device);
+        let is_of_link = |address: &Address| matches!(address.net.addr(), IpAddr::V6(ip) if ip.is_unicast_link_local());
+        let mut usable = netlink.all_addresses()?;
+        usable.retain(|address| !address.is_tentative && !is_of_link(address));
+        self.held = usable.iter().map(|address| (card(address.link), address.net.addr())).collect();
+        usable.retain(|address| self.own.ips(AddressKind::InternalIp).any(|ip| ip == address.net.addr()));
+        let own_cards = links.into_iter().filter(|link| usable.iter().any(|address| address.link == link.index));
+        self.own_cards = own_cards.map(|link| link.name).collect();
+        Ok(())
     }
 
     fn judge(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) {
@@ -306,15 +329,4 @@ impl Reconciler {
         status.nodes = self.states().map(node).collect();
         Ok(status)
     }
-}
-
-/// Without those of the link, of which each pod's device has one. A macvlan counts as its card: keepalived can put its addresses there.
-fn held_addresses() -> Result<Vec<(u32, IpAddr)>> {
-    let mut netlink = Netlink::open()?;
-    let cards: BTreeMap<u32, u32> =
-        netlink.links()?.into_iter().filter_map(|link| Some((link.index, link.card?))).collect();
-    let card = |device| cards.get(&device).copied().unwrap_or(device);
-    let is_of_link = |address: &Address| matches!(address.net.addr(), IpAddr::V6(ip) if ip.is_unicast_link_local());
-    let usable = netlink.all_addresses()?.into_iter().filter(|address| !address.is_tentative && !is_of_link(address));
-    Ok(usable.map(|address| (card(address.link), address.net.addr())).collect())
 }

@@ -43,6 +43,8 @@ pub(crate) struct Wireguard {
     devices: [Device; 2],
     routes: Routes,
     rotation: Rotation,
+    /// Why the last step of a rotation was not taken.
+    rotation_error: Option<String>,
     /// Since when each peer of the main device has been without its first handshake.
     silent: BTreeMap<PublicKey, Instant>,
 }
@@ -61,7 +63,7 @@ impl Wireguard {
         let keys = Keys::read_or_make(&file, &peer::name(&config.own))?;
         let devices = [MAIN, SPARE].map(|at| Device::new(WIREGUARD_DEVICES[at], WIREGUARD_PORTS[at], config));
         let (routes, rotation, silent) = Default::default();
-        let mut wireguard = Self { file, keys, devices, routes, rotation, silent };
+        let mut wireguard = Self { file, keys, devices, routes, rotation, rotation_error: None, silent };
         wireguard.read(config, maps, true, runtime::now())?;
         if wireguard.devices[MAIN].is_userspace() {
             tracing::warn!("this kernel has no WireGuard, so a slower program encrypts");
@@ -125,12 +127,21 @@ impl Wireguard {
         let views = [self.devices[MAIN].view(), self.devices[SPARE].view()];
         let Some(Step { phase, replaced }) = self.rotation.step(self.keys.phase, round, &views) else { return Ok(()) };
         // Saved first. After a crash, reading a device corrects its key.
-        self.keys = self.keys.save_next(&self.file, phase, replaced)?;
+        match self.keys.save_next(&self.file, phase, replaced) {
+            Ok(keys) => self.keys = keys,
+            // Peers must still be followed. A rotation that has begun tries again.
+            Err(error) => {
+                self.rotation_error = Some(format!("{error:#}"));
+                return Ok(());
+            }
+        }
+        self.rotation_error = None;
         tracing::info!(phase = phase.map_or("done", Phase::name), "replacing the WireGuard keys");
         replaced.map_or(Ok(()), |at| self.devices[at].read(&self.keys.private[at], round.now))
     }
 
     pub(crate) fn request_rotation(&mut self, force: bool) {
+        self.rotation_error = None;
         self.rotation.request(self.keys.phase, force);
     }
 
@@ -177,6 +188,15 @@ impl Wireguard {
         self.devices[MAIN].is_userspace().then(|| Alarm::notice("encryption/userspace", text.to_owned()))
     }
 
+    pub(crate) fn rotation_notice(&self) -> Option<Alarm> {
+        let error = self.rotation_error.as_ref()?;
+        let advice = match self.keys.phase {
+            Some(_) => "the rotation goes on when that is mended",
+            None => "the old key stays: mend that, and run `causeway encrypt rotate-key` again",
+        };
+        Some(Alarm::notice("encryption/rotation", format!("cannot {error}; {advice}")))
+    }
+
     pub(crate) fn status(&self, config: &Config, own: &Node) -> Result<WireguardStatus> {
         let interface = |at: usize| {
             let peer = |(key, peer): (PublicKey, device::PeerState)| WireguardPeer {
@@ -211,6 +231,7 @@ impl Wireguard {
             implementation: if self.devices[MAIN].is_userspace() { "userspace" } else { "kernel" }.to_owned(),
             rotation: self.keys.phase.map(Phase::name).or(requested).unwrap_or_default().to_owned(),
             rotation_waits_for: self.rotation.waits_for().to_vec(),
+            rotation_error: self.rotation_notice().map(|alarm| alarm.message.to_string()).unwrap_or_default(),
             interfaces: vec![interface(MAIN)?, interface(SPARE)?],
         })
     }

@@ -47,6 +47,8 @@ pub struct WireguardStatus {
     pub rotation: String,
     /// The nodes that the rotation waits for.
     pub rotation_waits_for: Vec<String>,
+    /// Why the last rotation has failed or stands still; empty if it has not.
+    pub rotation_error: String,
     /// The device in use, and the spare one.
     pub interfaces: Vec<WireguardInterface>,
 }

@@ -70,6 +70,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
+        .step("a key that cannot be saved", keys::a_rotation_that_cannot_save_fails)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
         .step("priority", the_program_goes_before_other_work)
         .step_mut("a peer that is set up as Cilium does", by_hand::wireguard)
@@ -122,6 +123,8 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("forged for a load balancer", ways::a_load_balancer_takes_no_forged_packet)
         .step("a floating address", ways::a_floating_address_is_covered)
         .step("a second subnet", ways::a_second_subnet_keeps_its_source)
+        .in_both_families("others' masquerading", ways::masquerading_by_others_gets_a_known_source)
+        .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }

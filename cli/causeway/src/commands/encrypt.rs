@@ -55,9 +55,16 @@ async fn status(view: &View) -> Result<ExitCode> {
 
 async fn rotate(view: &View, force: bool, timeout: Duration) -> Result<ExitCode> {
     let began = runtime::now();
+    let before: Option<EncryptionStatus> = view.socket.find(paths::ENCRYPTION).await?;
+    // A rotation that is under way may have replaced the key already.
+    let old_key = before.and_then(|it| it.wireguard).filter(|it| it.rotation.is_empty()).map(|it| main_key(&it));
     let mut status: EncryptionStatus =
         view.socket.post(&format!("{}?force={force}", paths::ENCRYPTION_ROTATION)).await?;
-    while let Some(wireguard) = status.wireguard.as_ref().filter(|it| !it.rotation.is_empty()) {
+    while let Some(wireguard) = &status.wireguard {
+        ensure!(wireguard.rotation_error.is_empty(), "{}", wireguard.rotation_error);
+        if wireguard.rotation.is_empty() {
+            break;
+        }
         if runtime::now() - began > timeout {
             ensure!(!wireguard.rotation_waits_for.is_empty(), "the rotation is not done yet, and goes on by itself");
             bail!(
@@ -69,12 +76,17 @@ async fn rotate(view: &View, force: bool, timeout: Duration) -> Result<ExitCode>
         runtime::sleep(POLL).await;
         status = view.socket.get(paths::ENCRYPTION).await?;
     }
-    let key = status.wireguard.iter().flat_map(|it| it.interfaces.first()).map(|it| it.public_key.as_str());
+    let key = status.wireguard.as_ref().map(main_key);
+    ensure!(key != old_key, "the node still has its old key, perhaps because its agent has restarted: try again");
     match view.output.output {
-        Form::Table => print(&format!("the node's public key is now {}\n", String::from_iter(key)))?,
+        Form::Table => print(&format!("the node's public key is now {}\n", key.unwrap_or_default()))?,
         _ => view.output.value(&status)?,
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn main_key(wireguard: &WireguardStatus) -> String {
+    wireguard.interfaces.first().map(|main| main.public_key.clone()).unwrap_or_default()
 }
 
 fn awaited(wireguard: &WireguardStatus) -> String {

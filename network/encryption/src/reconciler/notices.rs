@@ -8,9 +8,9 @@ use model::{ClusterName, FloatingAddress};
 use tables::Alarm;
 
 use super::{Method, Reconciler};
-use crate::floating;
 use crate::obstacle::Obstacle;
 use crate::peer::{self, Peer};
+use crate::{floating, pools};
 
 /// A node that has not answered after this time is named in an alarm.
 const SILENCE: Duration = Duration::from_secs(20);
@@ -50,6 +50,17 @@ impl Reconciler {
         Some(Alarm::notice("encryption/floating-address", text))
     }
 
+    /// The other nodes of the cluster get their ranges from the same pool.
+    fn unknown_pool(&self) -> Option<Alarm> {
+        let closed = pools::closed(&self.config, &self.own);
+        let pods = pools::outside(&self.own, &closed).next()?;
+        let text = format!(
+            "no known pool has this node's pods {pods}, so packets for the pods of a node that is not known yet are NOT \
+             encrypted; name the pods' whole range in --encryption-strict-egress-cidr"
+        );
+        Some(Alarm::notice("encryption/pool", text))
+    }
+
     /// What an operator should know. None of it is a reason to restart the agent.
     pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
         let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
@@ -85,11 +96,11 @@ impl Reconciler {
                 let text = format!(
                     "no WireGuard handshake{meanwhile}; if the node is up, let UDP 51871 through, or run `causeway doctor`"
                 );
-                [notice("no-handshake", silent, &text), it.notice()]
+                vec![notice("no-handshake", silent, &text), it.notice(), it.rotation_notice()]
             }
             Method::Ipsec(it) => {
                 let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";
-                [notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
+                vec![notice("other-key", usable.filter(|peer| it.trouble(peer).is_some()).collect(), text), it.notice()]
             }
         });
         if self.config.options.encrypt_node && !self.store_ports.left_out.is_empty() {
@@ -101,6 +112,7 @@ impl Reconciler {
             notices.push(Some(Alarm::notice("encryption/store-ports", text)));
         }
         notices.push(self.uncovered_address());
+        notices.push(self.unknown_pool());
         notices.into_iter().flatten().collect()
     }
 }

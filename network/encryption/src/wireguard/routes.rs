@@ -31,6 +31,8 @@ const PRIORITIES: RangeInclusive<u32> = 90..=95;
 
 const TCP: u8 = 6;
 const UDP: u8 = 17;
+/// ICMP, IP in IP, TCP, UDP, IPv6 in IP, GRE, ESP, VRRP, SCTP, and that of sockets which write their own headers.
+const USUAL_PROTOCOLS: [u8; 10] = [1, 4, TCP, UDP, 41, 47, 50, 112, 132, 255];
 
 #[derive(Default)]
 pub(super) struct Routes {
@@ -67,13 +69,21 @@ impl Routes {
         for (table, destination) in steps.delete {
             netlink.delete_table_route(table, destination)?;
         }
-        let rules = rules(config, round);
+        let rules = rules(config, round, config.options.encrypt_node && filters_arp(round));
         if self.rules.as_ref() != Some(&rules) {
             netlink.set_rules(&PRIORITIES, &rules)?;
             self.rules = Some(rules);
         }
         Ok(())
     }
+}
+
+/// Whether the kernel answers ARP only at the device to which its route to the asker leads. It announces no change of that.
+fn filters_arp(round: &Round<'_>) -> bool {
+    let is_on = |device: &str| {
+        netlink::read_sysctl(&format!("net/ipv4/conf/{device}/arp_filter")).is_ok_and(|value| value != "0")
+    };
+    is_on("all") || round.own_cards.iter().any(|card| is_on(card))
 }
 
 /// Each behind its table.
@@ -133,7 +143,7 @@ fn routes(
     routes
 }
 
-fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
+fn rules(config: &Config, round: &Round<'_>, filters_arp: bool) -> Vec<Rule> {
     let own = round.own;
     let (datapath, mut rules) = (&config.datapath, Vec::new());
     for is_ipv6 in [false, true].into_iter().filter(|is_ipv6| floating::has_family(own, *is_ipv6)) {
@@ -160,7 +170,14 @@ fn rules(config: &Config, round: &Round<'_>) -> Vec<Rule> {
                 rules.extend(both_ways(port, rule(2, RuleTarget::Table(table))));
                 rules.extend(both_ways(port, rule(3, RuleTarget::Goto(*PRIORITIES.end()))));
             }
-            rules.push(Rule { without_mark: Some(ENCRYPTED_MARK), ..rule(4, RuleTarget::Table(HOSTS)) });
+            let to_hosts = rule(4, RuleTarget::Table(HOSTS));
+            if filters_arp && !is_ipv6 {
+                // The filter's lookup has no protocol, and no rule can ask for that.
+                rules.push(Rule { with_mark: Some(ENCRYPTED_MARK), ..rule(3, RuleTarget::Goto(*PRIORITIES.end())) });
+                rules.extend(USUAL_PROTOCOLS.map(|number| Rule { protocol: Some(number), ..to_hosts.clone() }));
+            } else {
+                rules.push(Rule { without_mark: Some(ENCRYPTED_MARK), ..to_hosts });
+            }
         }
     }
     rules

@@ -5,6 +5,8 @@ use std::path::Path;
 use anyhow::{Context, Result, ensure};
 use testbed::{Mesh, wait_until};
 
+use super::super::cluster::Cluster;
+use super::super::peer::PORT;
 use super::life::{NODES, shows};
 use super::{CONVERGE, Method, restart_with, status};
 
@@ -90,4 +92,19 @@ fn ipsec(mesh: &mut Mesh, file: &Path) -> Result<()> {
     let it = &status(mesh, "east-1")?["ipsec"];
     ensure!(it["error-count"] == 0, "{it}");
     Ok(())
+}
+
+/// Regression: on a full disk the command printed the old key as the new one.
+pub(super) fn a_rotation_that_cannot_save_fails(cluster: &Cluster) -> Result<()> {
+    let file = cluster.mesh.node("east-1")?.lib_dir.join("wireguard-keys.json");
+    let aside = file.with_extension("aside");
+    std::fs::rename(&file, &aside)?;
+    std::fs::create_dir(&file)?;
+    let rotated = cluster.causeway("encrypt rotate-key");
+    std::fs::remove_dir(&file)?;
+    std::fs::rename(&aside, &file)?;
+    let said = rotated.unwrap_or_else(|error| format!("it fails: {error:#}"));
+    ensure!(said.starts_with("it fails") && said.contains("the old key stays"), "{said}");
+    cluster.shows("statedb show alarms", "encryption/rotation")?;
+    cluster.client.exchange(cluster.far.at(false, PORT)).map(drop)
 }

@@ -299,3 +299,35 @@ pub(super) fn a_second_subnet_keeps_its_source(cluster: &Cluster) -> Result<()> 
     })?;
     change("del")
 }
+
+/// Regression: kube-proxy's and Docker's masquerading took the host's first address, from which the other node accepted nothing.
+pub(super) fn masquerading_by_others_gets_a_known_source(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { far, nodes: [node, other], .. } = cluster;
+    // For IPv6, the address that is most like the destination is taken.
+    let first = if ipv6 { "fd10:1:ffff::1/128" } else { "198.18.0.1/32" };
+    node.run(&format!("ip address add {first} dev lo"))?;
+    let rule = format!("type nat hook postrouting priority 100; oifname causeway_wg0 th dport {PORT} masquerade;");
+    node.run(&format!("nft 'table inet others {{ chain out {{ {rule} }}; }}'"))?;
+    let answered = wait_until("the other node and its pod answer", SETTLE, || {
+        [far, other].into_iter().try_for_each(|to| node.exchange(to.at(ipv6, PORT)).map(drop))
+    });
+    node.run(&format!("nft delete table inet others; ip address del {first} dev lo"))?;
+    answered
+}
+
+/// Regression: the way back to the asker led into WireGuard, so the node answered no other node's ARP.
+pub(super) fn arp_is_answered_with_its_filter_on(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, far, nodes: [node, other], .. } = cluster;
+    // The kernel does not announce it, but a new address makes the agent look.
+    other.run("sysctl -qw net.ipv4.conf.eth0.arp_filter=1; ip address add 198.18.0.2/32 dev lo")?;
+    wait_until("the other node answers ARP", SETTLE, || {
+        node.run("ip neighbour flush dev eth0")?;
+        node.exchange(other.at(false, PORT))?;
+        // An entry that it has learnt from the other's own request would be stale.
+        let entry = node.run(&format!("ip neighbour show {} dev eth0", other.ip(false)))?;
+        ensure!(entry.contains("REACHABLE"), "{entry}");
+        Ok(())
+    })?;
+    client.exchange(far.at(false, PORT))?;
+    other.run("sysctl -qw net.ipv4.conf.eth0.arp_filter=0; ip address del 198.18.0.2/32 dev lo").map(drop)
+}
