@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::{Fields, Invalid, walk};
+use crate::{Fields, Invalid, demands, walk};
 
 #[derive(Debug, Clone, Copy)]
 enum Bound {
@@ -40,8 +40,11 @@ fn entry(word: &str) -> (&str, Bound) {
 pub fn check_allowed(resources: &[Value]) -> Result<(), Invalid> {
     for (index, resource) in resources.iter().enumerate() {
         // A walk that fails leaves its value damaged, and older defaults serve it all the same.
-        walk(&mut resource.clone(), &mut |message, _, fields| check_fields(message, fields))
-            .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
+        walk(&mut resource.clone(), &mut |message, package, fields| {
+            check_fields(message, fields)?;
+            demands::check(message, package, fields)
+        })
+        .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
     }
     Ok(())
 }

@@ -50,7 +50,6 @@ pub(crate) fn decode(message: MessageDescriptor, fields: &Value) -> Result<Dynam
     })
 }
 
-#[cfg(test)]
 pub(crate) fn all_messages() -> impl Iterator<Item = MessageDescriptor> {
     MESSAGES.all_messages()
 }

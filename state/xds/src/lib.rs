@@ -5,6 +5,7 @@
 
 mod allowed;
 mod check;
+mod demands;
 mod kind;
 mod memory;
 mod rights;
