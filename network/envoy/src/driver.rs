@@ -87,10 +87,16 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
         }
         if let Some(follower) = &mut follower {
             follower.redirect(&core, is_down || !has_work || (is_settled && core.is_done(false)), now);
+            // An Envoy that is not started for want of work must not keep its objects withheld.
+            let is_loaded = if stream.is_some() { is_settled } else { !has_work };
+            if follower.handle_time(is_loaded, now) {
+                continue;
+            }
         }
         if outgoing.is_empty() {
             let mut all = core.alarms(&follower.as_ref().map(Follower::problems).unwrap_or_default());
             all.extend(is_down.then(|| Alarm::new("envoy/down", DOWN)));
+            all.extend(follower.as_ref().and_then(Follower::alarm));
             tables::replace_alarms(&alarms, &mut raised, all);
         }
         let grace = missed_since.filter(|_| !is_down).map(|since| since + GRACE);
@@ -115,6 +121,9 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
             Some(opened) = streams.recv() => Some(opened),
         };
         tracing::info!(connected = next.is_some(), "Envoy's stream of xDS has begun or ended");
+        if let Some(follower) = follower.as_mut().filter(|_| next.is_none()) {
+            follower.handle_end(runtime::now());
+        }
         stream = next;
         outgoing.clear();
         core.delta.reset();

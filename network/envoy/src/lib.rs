@@ -17,6 +17,7 @@ mod assignment;
 mod bootstrap;
 mod configs;
 mod core;
+mod crashes;
 mod delta;
 mod driver;
 mod namespace_limit;

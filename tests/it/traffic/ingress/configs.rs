@@ -1,12 +1,12 @@
 //! CiliumEnvoyConfigs that people write.
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use serde_json::{Value, json};
 use testbed::demo::SETTLE;
 use testbed::http::PORT;
 use testbed::wait_until;
 
-use super::{Cluster, Objects, Policy, addresses, gets, object, service, spec};
+use super::{Cluster, Objects, Policy, addresses, gets, ingress, object, service, spec};
 use crate::traffic::http::allow_at;
 
 fn typed(name: &str, mut fields: Value) -> Value {
@@ -221,4 +221,59 @@ pub(crate) fn call_by_grpc_as_their_client(cluster: &Cluster) -> Result<()> {
     })?;
     ensure!(caller.ip() == client.ip(false), "it comes from {caller}");
     Ok(())
+}
+
+/// Regression: Envoy crashed for all namespaces, again after each start.
+pub(crate) fn that_make_envoy_crash_are_withheld(cluster: &Cluster) -> Result<()> {
+    let tiny =
+        json!({"name": "demo/near:80", "type": "EDS", "lb_policy": "MAGLEV", "maglev_lb_config": {"table_size": 1}});
+    let good = config("good", Some("good"), json!({"name": "demo/near:80", "type": "EDS"}));
+    let _good = Objects::new(cluster, "good", &[service("good", &json!({"app": "near"})), good])?;
+    let at = addresses(cluster, "demo/good", false, 1)?.cluster_ip;
+    gets(&cluster.client, at, "GET /far", "far")?;
+    let mut bad = config("bad", None, tiny);
+    let file = Objects::new(cluster, "bad", std::slice::from_ref(&bad))?;
+    cluster.shows("statedb show alarms", "table_size must be above 1")?;
+
+    // Those of administrators are not checked.
+    bad["kind"] = "CiliumClusterwideEnvoyConfig".into();
+    bad["metadata"] = json!({"name": "bad"});
+    bad["spec"]["backendServices"][0]["namespace"] = "demo".into();
+    bad["spec"]["nodeSelector"] = json!({"matchLabels": {"kubernetes.io/hostname": "east-1"}});
+    file.change(&[bad])?;
+    wait_until("the object is named", SETTLE * 6, || {
+        let alarms = cluster.causeway("statedb show alarms")?;
+        ensure!(alarms.contains("bad: it is not served until it changes, because Envoy crashes"), "{alarms}");
+        Ok(())
+    })?;
+    gets(&cluster.client, at, "GET /far", "far").map(drop)
+}
+
+/// Regression: one request went round until Envoy had no descriptors left.
+pub(crate) fn lead_envoy_not_to_itself(cluster: &Cluster) -> Result<()> {
+    let mut without_pods = service("round", &Value::Null);
+    without_pods["spec"]["ipFamilyPolicy"] = "SingleStack".into();
+    let mut objects = vec![without_pods, ingress("round", &["- Prefix /far far", "- Prefix / round"], &[])];
+    let file = Objects::new(cluster, "round", &objects)?;
+    let at = addresses(cluster, "demo/cilium-ingress-round", false, 2)?;
+    let own = at.balancer.context("it has a load balancer")?;
+    objects.push(json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+        "metadata": {"namespace": "demo", "name": "round", "labels": {"kubernetes.io/service-name": "round"}},
+        "addressType": "IPv4", "endpoints": [{"addresses": [own.ip()]}], "ports": [{"name": "http", "port": 80}],
+    }));
+    file.change(&objects)?;
+    let accepted = || {
+        let count = cluster.nodes[0].run("nstat -asz TcpPassiveOpens | awk '/^Tcp/ {print $2}'")?;
+        anyhow::Ok(count.trim().parse::<u64>()?)
+    };
+    let before = accepted()?;
+    wait_until("Envoy tries the backend", SETTLE * 2, || {
+        let answer = gets(&cluster.client, at.cluster_ip, "GET /", "503")?;
+        ensure!(!answer.body.contains("no healthy upstream"), "{answer:?}");
+        Ok(())
+    })?;
+    let connections = accepted()? - before;
+    ensure!(connections < 500, "the node has accepted {connections} connections");
+    gets(&cluster.client, at.cluster_ip, "GET /far", "far").map(drop)
 }
