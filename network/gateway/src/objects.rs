@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hash::RandomState;
 use std::sync::Arc;
 
-use model::{EnvoyConfigName, Ingress, SERVICE_NAME, ServiceName, ServiceRef};
+use model::{EnvoyConfigName, Ingress, SERVICE_NAME, ServiceName, ServiceRef, UdpRoute};
 use serde_json::{Value, json};
 use sha2::{Digest, Sha256};
 use tables::Alarm;
@@ -32,8 +32,10 @@ pub struct Plan {
     pub statuses: Vec<api::Status>,
     /// Who owns the hosts of the shared Ingresses, and the ports of the nodes. `None` where each node plans by itself, and all must come to the same result.
     pub holders: Option<crate::Holders>,
-    /// The Gateways whose objects stay as they are.
+    /// The Gateways that are not accepted. They get no new objects.
     pub(crate) kept: BTreeSet<String>,
+    /// What their ports would be now.
+    pub(crate) successors: Vec<Arc<Value>>,
     /// The ports of the nodes at which these objects and the kept ones listen.
     pub(crate) host_ports: BTreeSet<crate::host_ports::Held>,
     /// The ports of Services that routes have as their parent.
@@ -88,9 +90,19 @@ impl Problem {
 }
 
 impl Plan {
-    /// Whether an object of an earlier plan is to stay, though this one lacks it.
+    /// Whether an object of an earlier plan is to stay, though this one lacks it. One that uses another namespace does not, or a
+    /// mistake in a Gateway would outlast that namespace's grant.
     pub fn keeps(&self, object: &Value) -> bool {
-        object["metadata"]["annotations"][api::OWNER].as_str().is_some_and(|owner| self.kept.contains(owner))
+        let owner = object["metadata"]["annotations"][api::OWNER].as_str().filter(|owner| self.kept.contains(*owner));
+        owner.and_then(|owner| owner.split_once('/')).is_some_and(|(namespace, _)| uses_only(object, namespace))
+    }
+
+    /// What takes the place of such an object.
+    pub fn successor(&self, object: &Value) -> Option<Arc<Value>> {
+        let is_same = |next: &&Arc<Value>| {
+            next["kind"] == object["kind"] && next["metadata"]["name"] == object["metadata"]["name"]
+        };
+        self.successors.iter().find(is_same).filter(|_| !self.keeps(object)).cloned()
     }
 
     /// One for each Ingress with a problem.
@@ -105,6 +117,19 @@ impl Plan {
         };
         by_ingress.filter_map(<[Problem]>::first).map(alarm).collect()
     }
+}
+
+/// Whether all backends and certificates of an object are in this namespace.
+fn uses_only(object: &Value, namespace: &str) -> bool {
+    if let Some(text) = object["metadata"]["annotations"][UdpRoute::ANNOTATION].as_str() {
+        let is_own = |route: UdpRoute| route.backends.iter().all(|(service, ..)| service.namespace() == namespace);
+        return text.parse().is_ok_and(is_own);
+    }
+    let resources = object["spec"]["resources"].as_array().map_or(&[][..], Vec::as_slice);
+    xds::check(resources, "").is_ok_and(|used| {
+        used.backends.iter().all(|service| service.namespace() == namespace)
+            && used.secrets.iter().all(|secret| *secret.namespace == *namespace)
+    })
 }
 
 /// A name of at most `max` letters. One that had to be changed ends with a hash, so that it stays unique.

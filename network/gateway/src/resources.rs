@@ -110,6 +110,9 @@ fn manager(settings: &Settings, table: &str, is_secure: bool) -> Value {
         // Otherwise /public/../admin would reach a backend of which only /public is published.
         "normalize_path": true,
     });
+    if settings.strips_host_dot {
+        config["strip_trailing_host_dot"] = true.into();
+    }
     if let Some(transformation) = &settings.server_header {
         config["server_header_transformation"] = transformation.as_str().into();
     }

@@ -118,6 +118,7 @@ async fn follow(inputs: Inputs<'_>, writes: Writer<Write>, statuses: mpsc::Sende
         let mut wanted: BTreeMap<_, _> =
             plan.objects.iter().map(|it| (object::path(it), Some(Arc::clone(it)))).collect();
         wanted.extend(there.iter().filter(|row| plan.keeps(&row.object)).map(|row| (row.subject.clone(), None)));
+        wanted.extend(there.iter().filter_map(|row| Some((row.subject.clone(), Some(plan.successor(&row.object)?)))));
         wanted.extend(objects::secret_copies(&copied, &inputs.secrets.snapshot()));
         let mut due = objects::writes(wanted, &mut settled, &there, &given);
         objects::wait_for_copies(&mut due, &copied, &there);

@@ -58,7 +58,8 @@ impl Generated {
         alarms.extend(plan.statuses.iter().filter_map(lookup::alarm));
         let (mut before, mut changed) = (std::mem::take(&mut self.sources), Vec::new());
         self.sources.extend(before.extract_if(.., |_, (value, _)| plan.keeps(value)));
-        for value in plan.objects.iter().cloned().chain(plan.shared_service.clone().map(Arc::new)) {
+        let successors = Vec::from_iter(before.values().filter_map(|(value, _)| plan.successor(value)));
+        for value in plan.objects.iter().cloned().chain(successors).chain(plan.shared_service.clone().map(Arc::new)) {
             let name = applied_name(&value);
             if before.get(&name).is_some_and(|(known, _)| *known == value) {
                 self.sources.extend(before.remove_entry(&name));

@@ -26,8 +26,10 @@ const MAX_ADDRESSES: usize = 16;
 pub(super) struct Gateway<'a> {
     pub(super) meta: &'a Meta,
     pub(super) spec: &'a spec::Gateway,
-    /// With an error, what was made for it earlier stays as it is.
+    /// With an error, it gets no new objects: see [`Plan::keeps`].
     pub(super) parameters: Result<&'a Parameters, Fault>,
+    /// The same, unless the class itself has the mistake.
+    pub(super) of_class: Option<&'a Parameters>,
     /// The addresses that it asks for.
     pub(super) ips: Vec<IpAddr>,
     pub(super) client_certificate: Option<Result<SecretName, Fault>>,
@@ -107,7 +109,8 @@ impl<'a> Gateway<'a> {
         let client_certificate = spec.tls.backend.client_certificate_ref.as_ref().map(|to| {
             references.certificate(meta, to, "InvalidClientCertificateRef").map_err(|it| it.at("spec.tls.backend"))
         });
-        Self { meta, spec, parameters, ips, client_certificate, listeners: Vec::new(), sets: Vec::new() }
+        let of_class = class.as_ref().ok();
+        Self { meta, spec, parameters, of_class, ips, client_certificate, listeners: Vec::new(), sets: Vec::new() }
     }
 
     fn admit(&self, set: &Meta, references: &References<'_>) -> Result<(), Fault> {
@@ -120,8 +123,7 @@ impl<'a> Gateway<'a> {
                 format!("spec.allowedListeners of the {} does not admit it", self.meta),
             ));
         }
-        let parent = self.parameters.as_ref().map(drop);
-        parent.map_err(|_| Fault::new("ParentNotAccepted", format!("the {} is not accepted", self.meta)))
+        Ok(())
     }
 
     /// Where they are too many, the namespace with the most listeners loses its youngest set.
@@ -151,7 +153,10 @@ impl<'a> Gateway<'a> {
                 true => Err(too_many_listeners()),
                 false => admitted.and_then(|()| self.add_listeners(plan, set, listeners, references)),
             };
-            self.sets.push((set, added.err()));
+            let of_parent = self.parameters.as_ref().err();
+            let of_parent =
+                of_parent.map(|_| Fault::new("ParentNotAccepted", format!("the {} is not accepted", self.meta)));
+            self.sets.push((set, added.err().or(of_parent)));
         }
     }
 
@@ -278,7 +283,7 @@ impl<'a> Gateway<'a> {
                 false,
                 fault.reason,
                 &format!(
-                    "{}; what it has served stays as it is, on plain hosts only until the agent restarts",
+                    "{}; it keeps the ports that it has served, on plain hosts only until the agent restarts",
                     fault.message
                 ),
             ),

@@ -56,12 +56,26 @@ impl Gateway<'_> {
         references: &References<'_>,
         options: &Options,
     ) {
+        let earlier = plan.objects.len();
+        self.add_as_if_accepted(plan, routes, references, options);
+        if self.parameters.is_err() {
+            plan.kept.insert(self.owner_name());
+            plan.successors.extend(plan.objects.drain(earlier..));
+        }
+    }
+
+    fn add_as_if_accepted(
+        &self,
+        plan: &mut Plan,
+        routes: &mut [Attached<'_>],
+        references: &References<'_>,
+        options: &Options,
+    ) {
         let (meta, mut ports) = (self.meta, BTreeMap::<_, BTreeMap<_, &Entry<'_>>>::new());
         let owner = self.owner_name();
-        let (Ok(parameters), Some(service)) = (&self.parameters, self.service_name()) else {
-            plan.kept.insert(owner);
-            return;
-        };
+        let Some(service) = self.service_name() else { return };
+        let defaults = Parameters::default();
+        let parameters = self.of_class.unwrap_or(&defaults);
         for entry in self.listeners.iter().filter(|entry| entry.mode.is_ok()) {
             ports.entry(entry.port()).or_default().insert(entry.hostname().map(str::to_owned), entry);
         }

@@ -74,6 +74,9 @@ impl Status {
                 _ => None,
             }
         }
-        find(&self.value)
+        let is_refused =
+            |condition: &&Value| condition["type"] == "Accepted" && condition["reason"] != "ListenersNotValid";
+        let whole = self.value["conditions"].as_array().and_then(|all| all.iter().find(is_refused));
+        whole.and_then(find).or_else(|| find(&self.value))
     }
 }

@@ -36,6 +36,11 @@ pub(super) fn fill(
     if !ingress.settings.is_passthrough {
         filling.prefer_own_certificates(&wanted);
         filling.add_paths(&wanted, closed.beside(ingress, options).take(MAX_CLOSED + 1).collect());
+    } else if filling.keeps_hosts_apart() {
+        // Otherwise the wider rule of another namespace would get the plain requests for these hosts.
+        for (host, _) in wanted.0.into_iter().filter(|(host, _)| host.is_some()) {
+            filling.listener.paths.entry(host).or_default();
+        }
     }
     filling.problems
 }

@@ -320,6 +320,27 @@ fn a_gateway_with_a_mistake_keeps_the_port_that_it_still_serves() {
 }
 
 #[test]
+fn a_gateway_with_a_mistake_keeps_no_backend_whose_grant_has_gone() {
+    let options = options(|_| {});
+    let bank = json!({"apiVersion": "v1", "kind": "Service", "metadata": {"namespace": "bank", "name": "vault"}, "spec": {"ports": [{"port": 80}]}});
+    let rules = json!([{"backendRefs": [{"namespace": "bank", "name": "vault", "port": 80}]}]);
+    let route = of_api("HTTPRoute", "default", "r", &json!({"parentRefs": [{"name": "open"}], "rules": rules}));
+    let from = json!([{"group": "gateway.networking.k8s.io", "kind": "HTTPRoute", "namespace": "default"}]);
+    let grant = of_api("ReferenceGrant", "bank", "g", &json!({"from": from, "to": [{"group": "", "kind": "Service"}]}));
+    let mut values = [vec![grant, bank, route], open_gateway(&json!([plain(80)]))].concat();
+    let uses_it = |object: &Value| object["kind"] != "Service" && object.to_string().contains("vault");
+    let served = plan_of(&values, &options).0.objects.into_iter().find(|it| uses_it(it)).unwrap();
+
+    let parameters = json!({"group": "", "kind": "ConfigMap", "name": "mine"});
+    values.last_mut().unwrap()["spec"]["infrastructure"] = json!({"parametersRef": parameters});
+    for (values, is_granted) in [(&values[..], true), (&values[1..], false)] {
+        let plan = plan_of(values, &options).0;
+        assert!(!plan.keeps(&served));
+        assert_eq!(uses_it(&plan.successor(&served).unwrap()), is_granted);
+    }
+}
+
+#[test]
 fn no_gateway_gets_a_port_that_nodes_need() {
     let options = options(|it| it.gateway_api_hostnetwork_enabled = true);
     for port in [2379, 6443, 10_000, 30_080] {

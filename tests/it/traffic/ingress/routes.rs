@@ -44,6 +44,7 @@ pub(crate) fn hosts_and_paths(cluster: &Cluster) -> Result<()> {
         ("other", "/headless", "far"),
         ("Shop.Example:8080", "/a/1/2", "far"),
         ("shop.example", "/b", "404"),
+        ("shop.example.", "/a", "far"),
         ("eu.shop.example:80", "/b", "far"),
         ("a.eu.shop.example", "/b", "404"),
         ("a.eu.shop.example", "/a", "near"),

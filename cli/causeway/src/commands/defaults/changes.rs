@@ -143,14 +143,14 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::EnvoyLimitsForNamespaces => {
             "CiliumEnvoyConfigs of namespaces may use only listed fields of Envoy, and the objects of a namespace 128 MiB of its memory. \
              Alarms name the objects that would not be served. On the host's network, Ingresses and Gateways get no port that nodes need (docs/ingress.md), \
-             and not the same one unless their labels for nodes exclude each other"
+             and not the same one unless their labels for nodes exclude each other. Envoy reaches no backend that is one of its own addresses"
         }
         NewDefault::Http2BeforeRoutes => {
             "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
         }
         NewDefault::HostOwners => {
             "A host name of the shared Ingresses belongs to the namespace of the oldest. Alarms name the Ingresses that would lose \
-             rules. Hosts with a wildcard certificate take as much room as others, and their open connections end once"
+             rules. A dot at the end of a host is ignored. Hosts with a wildcard certificate take as much room as others, and their open connections end once"
         }
         NewDefault::HostKeepsToPodRanges => {
             "A node's own processes no longer reach hosts within the cluster's pool that are no pods. If the pool overlaps your network, \

@@ -327,3 +327,12 @@ fn the_shared_object_has_its_size_though_its_namespace_does_not_pay() {
     let config = row.config().unwrap();
     assert!(config.tenants_memory == 0 && config.memory > 200_000, "{}", config.memory);
 }
+
+#[test]
+fn a_host_that_passes_tls_on_gives_its_plain_requests_to_no_other_namespace() {
+    let mut passing = at(of("a", "bank.apps.test", None), "Prefix", "/");
+    passing["metadata"]["annotations"]["ingress.cilium.io/tls-passthrough"] = "enabled".into();
+    let made = plan(&[passing, at(of("b", "*.apps.test", None), "Prefix", "/")], &shared());
+    assert!(answer(&made.objects[0], "shop.apps.test", "/").starts_with("b:"));
+    assert_eq!(answer(&made.objects[0], "bank.apps.test", "/"), "404");
+}
