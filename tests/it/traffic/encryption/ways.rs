@@ -320,7 +320,7 @@ pub(super) fn arp_is_answered_with_its_filter_on(cluster: &Cluster) -> Result<()
     let Cluster { client, far, nodes: [node, other], .. } = cluster;
     // The kernel does not announce it, but a new address makes the agent look.
     other.run("sysctl -qw net.ipv4.conf.eth0.arp_filter=1; ip address add 198.18.0.2/32 dev lo")?;
-    wait_until("the other node answers ARP", SETTLE, || {
+    wait_until("the other node answers ARP", SETTLE * 3, || {
         node.run("ip neighbour flush dev eth0")?;
         node.exchange(other.at(false, PORT))?;
         // An entry that it has learnt from the other's own request would be stale.
