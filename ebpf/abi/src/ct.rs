@@ -32,6 +32,8 @@ impl CtScope {
     pub const SERVICE: u8 = 4;
     /// Stores the source port that a flow was given because its tuple was taken.
     pub const PORT: u8 = 5;
+    /// In the map of translations: stores the address of the node that a client of UDP has asked.
+    pub const ASKED: u8 = 6;
 }
 
 /// State bits of an entry.

@@ -16,7 +16,7 @@ use crate::{
     nat,
     next_hop::{Found, LOOPBACK_DEVICE, NextHop},
     packet::{Packet, TCP, UDP},
-    ranges,
+    quote, ranges,
     skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
 };
 use aya_ebpf::bindings::__sk_buff;
@@ -182,7 +182,17 @@ fn check_arrival<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if is_own_pod::<F>(&headers.source) || (remote.behind() != 0 && limit >= Protected::PODS_AND_NODES) {
         return DROP;
     }
+    if limit >= Protected::PODS_AND_NODES && leads_to_encrypted_pod::<F>(&headers.destination) {
+        return DROP;
+    }
     if is_protected(headers, &headers.destination, &remote, limit) { DROP } else { CONTINUE }
+}
+
+/// Whether this node would encrypt a packet for another node's pod, and so vouch for its source.
+#[inline(always)]
+fn leads_to_encrypted_pod<F: FamilyMaps>(destination: &F::Addr) -> bool {
+    let entry = ipcache::resolve::<F>(destination);
+    entry.behind() != 0 && peer_behind(&entry).sent != Protected::NOTHING
 }
 
 #[inline(always)]
@@ -237,7 +247,18 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
         return if is_own { CONTINUE } else { pass_by(skb, headers) };
     }
     let remote = ipcache::resolve::<F>(&headers.destination);
-    if is_protected(headers, &headers.source, &remote, peer_behind(&remote).sent) { DROP } else { CONTINUE }
+    let limit = peer_behind(&remote).sent;
+    if is_protected(headers, &headers.source, &remote, limit) {
+        return DROP;
+    }
+    // The packet that an error quotes may have come encrypted.
+    let may_leak =
+        limit != Protected::NOTHING && quote::is_error::<F>(headers.proto, headers.ports[0].to_ne_bytes()[0]);
+    if may_leak && !headers.is_later_fragment && !quote::shorten::<F>(skb, &headers.source, &headers.destination) {
+        DROP
+    } else {
+        CONTINUE
+    }
 }
 
 /// The peer accepts only our own addresses. A client outside that keeps its address, as with DSR, came in the clear anyway.

@@ -2,7 +2,7 @@
 //! veth, where `lxc_out` applies their policy, to those of other nodes through the overlay.
 
 use crate::{
-    ct, deliver, encap, encryption,
+    asked_address, ct, deliver, encap, encryption,
     endpoint::Row,
     envoy_config,
     event::{self, TraceContext},
@@ -35,6 +35,7 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     if host_services::is_alias::<F>(packet.daddr()) {
         return host_services::reply(skb, packet);
     }
+    asked_address::restore(skb, packet)?;
     envoy_config::leave(skb, packet)?;
     host_firewall::egress(skb, packet)?;
     let source = identity::<F>(skb, packet);

@@ -19,6 +19,7 @@
 
 mod announce;
 mod answer;
+mod asked_address;
 mod authentication;
 mod bandwidth;
 mod bridge;
@@ -66,6 +67,7 @@ mod packet;
 mod parse;
 mod policy;
 mod proxy;
+mod quote;
 mod ranges;
 mod rewrite;
 mod routing_loop;

@@ -170,8 +170,8 @@ fn tunnels_to_nodes() -> bool {
     (HOST_FIREWALL.load() != 0 || encryption::is_on()) && NATIVE_ROUTING.load() == 0
 }
 
-/// A server of UDP that is bound to no address would answer through the tunnel from its node's router address, which the client does
-/// not take. So only the host firewall sends datagrams there.
+/// On a node of 0.3.0, a server of UDP that is bound to no address would answer through the tunnel from the router's address, which the
+/// client does not take. So only the host firewall sends datagrams there.
 #[inline(always)]
 fn is_left_beside_tunnel<F: Parse>(packet: &Packet<F>) -> bool {
     HOST_FIREWALL.load() == 0 && packet.flow.proto != TCP

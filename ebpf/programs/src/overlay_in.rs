@@ -1,7 +1,7 @@
 //! Handles packets from other nodes (ingress of the tunnel's device). The VNI is the sender's identity.
 
 use crate::{
-    clock, deliver,
+    asked_address, clock, deliver,
     drop_packet::drop_packet,
     dsr, egress, encap, encryption,
     endpoint::Row,
@@ -87,6 +87,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     envoy_config::enter(skb, packet, identity, true)?;
     host_firewall::ingress(skb, packet, identity)?;
+    if is_own {
+        asked_address::note(skb, packet);
+    }
     metrics::count(FORWARDED, Direction::INGRESS, packet.len);
     event::handed_on(skb, trace, TracePoint::TO_HOST, true);
     skb.set_to_host();

@@ -215,6 +215,7 @@ where
         CtScope::IN => "IN",
         CtScope::SERVICE => "SVC",
         CtScope::PORT => "PORT",
+        CtScope::ASKED => "ASKED",
         _ => "OUT",
     };
     Some(format!("{} {scope} {}", protocol(key.proto), ends(key)))

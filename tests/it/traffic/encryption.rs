@@ -188,6 +188,9 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("unknown pods", ways::unknown_pods_get_nothing)
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
+    .in_both_families("UDP on a node", ways::a_server_of_udp_on_a_node_answers_from_the_asked_address)
+    .in_both_families("errors", ways::errors_quote_only_headers)
+    .in_both_families("forged for another node", ways::no_node_passes_on_a_packet_with_a_nodes_address)
     .step("an external address", ways::an_external_address_is_covered)
     .step("a floating address", ways::a_floating_address_is_covered)
     .run();

@@ -331,3 +331,58 @@ pub(super) fn arp_is_answered_with_its_filter_on(cluster: &Cluster) -> Result<()
     client.exchange(far.at(false, PORT))?;
     other.run("sysctl -qw net.ipv4.conf.eth0.arp_filter=0; ip address del 198.18.0.2/32 dev lo").map(drop)
 }
+
+/// Regression: through the tunnel it answered from its node's router address.
+pub(super) fn a_server_of_udp_on_a_node_answers_from_the_asked_address(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { client, nodes: [_, other], .. } = cluster;
+    let server = other.enter(|| UdpSocket::bind(if ipv6 { "[::]:8087" } else { "0.0.0.0:8087" }))?;
+    server.set_read_timeout(Some(SETTLE))?;
+    let socket = client.udp(other.at(ipv6, 8087))?;
+    let mut buffer = [0; 4000];
+    // One socket asks both, and the second size needs fragments.
+    for (ip, size) in [(other.ip(ipv6), 10), (cluster.router("east-2", ipv6)?, 10), (other.ip(ipv6), 4000)] {
+        socket.connect((ip, 8087))?;
+        socket.send(&buffer[..size])?;
+        let (size, from) = server.recv_from(&mut buffer)?;
+        server.send_to(&buffer[..size], from)?;
+        ensure!(socket.recv(&mut buffer).with_context(|| format!("the answer of {ip}"))? == size);
+    }
+    Ok(())
+}
+
+/// Regression: errors quoted the contents of decrypted packets in the clear. A node cannot tell which those were.
+pub(super) fn errors_quote_only_headers(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let [node, other] = &cluster.nodes;
+    let (domain, icmp) = if ipv6 { (Domain::IPV6, Protocol::ICMPV6) } else { (Domain::IPV4, Protocol::ICMPV4) };
+    let errors = UdpSocket::from(node.enter(|| Socket::new(domain, Type::RAW, Some(icmp)))?);
+    errors.set_read_timeout(Some(Duration::from_millis(100)))?;
+    let socket = node.udp(other.at(ipv6, 9))?;
+    socket.send(b"secret")?;
+    let refusal = socket.recv(&mut [0]).err().map(|error| error.kind());
+    ensure!(refusal == Some(std::io::ErrorKind::ConnectionRefused), "the socket is told {refusal:?}");
+    let mut buffer = [0; 2000];
+    while let Ok(size) = errors.recv(&mut buffer) {
+        ensure!(!buffer[..size].windows(6).any(|part| part == b"secret"), "an error quotes the text");
+    }
+    Ok(())
+}
+
+/// Regression: a node encrypted it on its way to another node's pod, and so vouched for it.
+pub(super) fn no_node_passes_on_a_packet_with_a_nodes_address(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { far, outside, nodes: [node, other], .. } = cluster;
+    let to = far.at(ipv6, 8088);
+    let receiver = far.enter(|| UdpSocket::bind(to))?;
+    receiver.set_read_timeout(Some(Duration::from_millis(500)))?;
+    outside.run(&format!("ip route replace {} via {}", host(to.ip()), node.ip(ipv6)))?;
+    let (socket, before) = (packets::raw_socket(outside, to)?, dropped(&cluster.mesh, "east-1")?);
+    let from = other.at(ipv6, 40_002);
+    let packet = packets::ip(from, to, 1, &packets::udp(from, to, b"forged"), 1400).remove(0);
+    cluster.capture.expecting_clear(|| {
+        packets::send(&socket, &packet, to)?;
+        ensure!(receiver.recv(&mut [0; 6]).is_err(), "the pod gets it");
+        Ok(())
+    })?;
+    outside.run(&format!("ip route del {}", host(to.ip())))?;
+    ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
+    Ok(())
+}
