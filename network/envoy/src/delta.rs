@@ -74,7 +74,7 @@ impl Delta {
         {
             match request.refusal {
                 Some(refusal) => {
-                    session.refused.insert(key.clone(), refusal.message);
+                    session.refused.insert(key.clone(), String::from_utf8_lossy(&refusal.message).into_owned());
                     session.unsent.insert(key);
                 }
                 None => drop(session.refused.remove(&key)),
@@ -288,7 +288,7 @@ mod tests {
         delta.responses();
         delta.upsert(listener("config/a"));
         let nonce = delta.responses().remove(0).nonce;
-        let refusal = Some(pb::Refusal { message: "'config/a' has duplicate address '0.0.0.0:80'".to_owned() });
+        let refusal = Some(pb::Refusal { message: "'config/a' has duplicate address '0.0.0.0:80'".into() });
         delta.handle(DeltaRequest { nonce, refusal, ..ask(Kind::Listener) });
         assert!(delta.responses().is_empty() && delta.lacks_ports());
 
@@ -309,7 +309,7 @@ mod tests {
         let nonce = delta.responses().remove(0).nonce;
         delta.handle(DeltaRequest {
             nonce,
-            refusal: Some(pb::Refusal { message: "no".to_owned() }),
+            refusal: Some(pb::Refusal { message: b"cut within \xc3"[..].into() }),
             ..ask(Kind::Routes)
         });
         let closed = delta.responses().remove(0);

@@ -116,7 +116,11 @@ async fn drive(inputs: Inputs, mut follower: Option<Follower>, Streams(mut strea
                     core.delta.handle(request);
                     continue;
                 }
-                _ => None,
+                Ok(None) => None,
+                Err(status) => {
+                    tracing::info!(reason = status.message(), "cannot read Envoy's stream of xDS");
+                    None
+                }
             },
             Some(opened) = streams.recv() => Some(opened),
         };

@@ -16,6 +16,8 @@ use crate::pb::{DeltaRequest, DeltaResponse, log};
 
 /// Responses that wait for Envoy to read them.
 const WAITING: usize = 64;
+/// An Envoy that connects again names all its resources in one request.
+const MAX_REQUEST: usize = 256 << 20;
 
 /// The streams of xDS that Envoy opens, for [`crate::run`].
 pub struct Streams(pub(crate) mpsc::Receiver<XdsStream>);
@@ -36,7 +38,9 @@ pub fn serve(listener: UnixListener, events: broadcast::Sender<Arc<HttpEvent>>) 
         let connections =
             stream::poll_fn(|context| listener.poll_accept(context).map(|it| Some(it.map(|(socket, _)| socket))));
         let router = tonic::transport::Server::builder()
-            .add_service(AggregatedDiscoveryServiceServer::new(Discovery(opened)))
+            .add_service(
+                AggregatedDiscoveryServiceServer::new(Discovery(opened)).max_decoding_message_size(MAX_REQUEST),
+            )
             .add_service(AccessLogServiceServer::new(AccessLog(events)));
         if let Err(error) = router.serve_with_incoming(connections).await {
             tracing::error!(%error, "cannot serve Envoy any more");
