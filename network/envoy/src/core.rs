@@ -1,15 +1,18 @@
 //! Keeps the resources of each listener for policy and of each CiliumEnvoyConfig, and says what is wrong with them.
 
+mod backend_room;
 mod references;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use model::{EnvoyConfigName, SecretName, ServiceName};
 use statedb::{Change, RowRef, Snapshot};
 use tables::{Alarm, EnvoyBackends, NamespaceLimit, PolicyListener, Secret};
 
+use self::backend_room::BackendRoom;
 use self::references::References;
 use crate::assignment::Assignment;
 use crate::configs::{Configs, Ports};
@@ -38,6 +41,7 @@ pub(crate) struct Core {
     lingering: BTreeMap<u16, Instant>,
     unusable: Unusable,
     references: References,
+    backend_room: BackendRoom,
     /// When listeners whose ports were in use are sent again.
     retry_at: Option<Instant>,
     /// The objects that ask for a port of the host which Envoy uses for others, with that port.
@@ -52,6 +56,8 @@ enum Owner {
 
 #[derive(Default)]
 struct Served {
+    /// The one that pays for it.
+    namespace: Option<Arc<str>>,
     keys: BTreeSet<Key>,
     assignments: Vec<Assignment>,
     refused: BTreeSet<Key>,
@@ -71,6 +77,7 @@ impl Core {
             lingering: BTreeMap::new(),
             unusable: Unusable::default(),
             references: References::default(),
+            backend_room: BackendRoom::default(),
             retry_at: None,
             at_taken_ports: BTreeMap::new(),
         }
@@ -203,7 +210,8 @@ impl Core {
             self.unassigned.remove(&owner);
             self.unassigned.extend((!assignments.is_empty()).then(|| owner.clone()));
             if !keys.is_empty() || !problems.is_empty() {
-                self.served.insert(owner, Served { keys, assignments, refused, problems });
+                self.served
+                    .insert(owner, Served { namespace: namespace.cloned(), keys, assignments, refused, problems });
             }
         }
     }
@@ -214,18 +222,43 @@ impl Core {
         rows: &Snapshot<EnvoyBackends>,
         mut is_usable: impl FnMut(SocketAddr, bool) -> bool,
     ) {
+        self.count_backends(rows);
         self.unassigned.retain(|owner| {
+            let Some(served) = self.served.get(owner) else { return false };
+            let most = self.backend_room.most(served.namespace.as_ref(), self.settings.namespace_limit);
             let mut waits = false;
-            for assignment in self.served.get(owner).into_iter().flat_map(|served| &served.assignments) {
+            for assignment in &served.assignments {
                 match rows.get(&assignment.service) {
                     Some(row) => {
-                        self.delta.upsert(assignment.resource(row, |at| is_usable(at, assignment.keeps_source)))
+                        self.delta.upsert(assignment.resource(row, most, |at| is_usable(at, assignment.keeps_source)))
                     }
                     None => waits = true,
                 }
             }
             waits
         });
+    }
+
+    /// For the namespaces whose backends may have changed, and those that may have room again.
+    fn count_backends(&mut self, rows: &Snapshot<EnvoyBackends>) {
+        let changed = self.unassigned.iter().filter_map(|owner| self.served.get(owner)?.namespace.as_ref());
+        let namespaces = changed.chain(self.backend_room.limited());
+        let mut by_namespace: BTreeMap<_, Vec<_>> = namespaces.map(|it| (Arc::clone(it), Vec::new())).collect();
+        if by_namespace.is_empty() {
+            return;
+        }
+        for (owner, served) in &self.served {
+            if let Some(all) = served.namespace.as_ref().and_then(|it| by_namespace.get_mut(it)) {
+                all.push((owner, served));
+            }
+        }
+        for (namespace, all) in by_namespace {
+            let assignments = all.iter().flat_map(|(_, served)| &served.assignments);
+            let counts = assignments.filter_map(|it| Some(it.count(rows.get(&it.service)?))).collect();
+            if self.backend_room.handle(&namespace, counts, self.settings.namespace_limit) {
+                self.unassigned.extend(all.into_iter().map(|(owner, _)| owner.clone()));
+            }
+        }
     }
 
     /// Whether all resources are made; with `only_of_policy`, those of the listeners for policy.
@@ -265,6 +298,7 @@ impl Core {
         let (mut alarms, mut by_config) = (Vec::new(), BTreeMap::<&EnvoyConfigName, Vec<String>>::new());
         others.iter().for_each(|(name, problem)| by_config.entry(name).or_default().push(problem.clone()));
         alarms.extend(self.references.alarms(self.namespace_limit()));
+        alarms.extend(self.backend_room.alarms(self.namespace_limit()));
         for (owner, Served { problems, .. }) in self.served.iter().filter(|(_, served)| !served.problems.is_empty()) {
             match owner {
                 Owner::Config(name) => by_config.entry(name).or_default().extend(problems.iter().cloned()),

@@ -7,6 +7,9 @@ use serde_json::Value;
 
 use crate::{Fields, Invalid, demands, walk};
 
+/// Each mutation sees what the last has written, so one that reads a header twice doubles it.
+const MAX_READS_IN_MUTATIONS: usize = 8;
+
 #[derive(Debug, Clone, Copy)]
 enum Bound {
     None,
@@ -38,15 +41,34 @@ fn entry(word: &str) -> (&str, Bound) {
 /// # Errors
 /// The first field that is not allowed in a namespace. Its path begins with the index of the resource.
 pub fn check_allowed(resources: &[Value]) -> Result<(), Invalid> {
+    let mut commands = 0;
     for (index, resource) in resources.iter().enumerate() {
         // A walk that fails leaves its value damaged, and older defaults serve it all the same.
         walk(&mut resource.clone(), &mut |message, package, fields| {
             check_fields(message, fields)?;
+            if message == "Mutations" {
+                commands += fields.values().map(count_commands_that_read).sum::<usize>();
+            }
+            if commands > MAX_READS_IN_MUTATIONS {
+                return Err(format!(
+                    "the mutations of an object may read headers {MAX_READS_IN_MUTATIONS} times: use request_headers_to_add"
+                ));
+            }
             demands::check(message, package, fields)
         })
         .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
     }
     Ok(())
+}
+
+/// Any command with an argument counts.
+fn count_commands_that_read(value: &Value) -> usize {
+    match value {
+        Value::String(text) => text.split('%').skip(1).filter(|part| part.contains('(')).count(),
+        Value::Array(items) => items.iter().map(count_commands_that_read).sum(),
+        Value::Object(fields) => fields.values().map(count_commands_that_read).sum(),
+        _ => 0,
+    }
 }
 
 fn check_fields(message: &str, fields: &Fields) -> Result<(), String> {
@@ -100,5 +122,16 @@ mod tests {
             let rule = checked.err().map(|invalid| invalid.rule).unwrap_or_default();
             assert!(rule.starts_with(refusal) && rule.is_empty() == refusal.is_empty(), "{field}: {rule}");
         }
+    }
+
+    /// With 27 of them, one request took 657 MiB.
+    #[test]
+    fn mutations_cannot_double_a_header_again_and_again() {
+        let check = |count| {
+            let doubling = json!({"append": {"header": {"key": "x", "value": "%REQ(x)%%REQ(x)%"}}});
+            let fields = json!({"mutations": {"request_mutations": vec![doubling; count]}});
+            check_allowed(&[crate::typed("extensions.filters.http.header_mutation.v3.HeaderMutation", fields)])
+        };
+        assert!(check(4).is_ok() && check(5).is_err_and(|invalid| invalid.rule.contains("may read headers 8 times")));
     }
 }

@@ -1,6 +1,6 @@
 //! Estimates what resources take of Envoy's memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
@@ -10,6 +10,10 @@ use crate::{Checked, Kind};
 /// More than it takes, so that the limit for a namespace also leaves ports to others.
 pub const PER_LISTENER: usize = 128 << 10;
 const CLUSTER: usize = 32 << 10;
+/// The counters of a manager or filter. Those with the same prefix share them.
+const STATISTICS: usize = 24 << 10;
+/// Each cluster has its own record of each backend.
+pub const PER_BACKEND: usize = 1536;
 pub const PER_BYTE_OF_JSON: usize = 10;
 /// Each context of TLS parses the authorities that it trusts for itself.
 pub const PER_BYTE_OF_AUTHORITIES: usize = 4;
@@ -43,7 +47,18 @@ pub fn memory_of(Checked { resources, expressions, .. }: &Checked, json_len: usi
     let text = json_len + copied * listeners.saturating_sub(1);
     let copies = if copied > 0 { listeners } else { 1 };
     let compiled = expressions.saturating_mul(PER_INSTRUCTION * copies);
-    clusters.chain([compiled]).fold(text * PER_BYTE_OF_JSON, usize::saturating_add).max(listeners * PER_LISTENER)
+    let mut prefixes = BTreeSet::new();
+    resources.iter().for_each(|resource| add_prefixes(resource, &mut prefixes));
+    clusters
+        .chain([compiled, prefixes.len() * STATISTICS])
+        .fold(text * PER_BYTE_OF_JSON, usize::saturating_add)
+        .max(listeners * PER_LISTENER)
+}
+
+fn add_prefixes<'a>(value: &'a Value, all: &mut BTreeSet<&'a str>) {
+    all.extend(value["stat_prefix"].as_str());
+    let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
+    fields.chain(items(value)).for_each(|inner| add_prefixes(inner, all));
 }
 
 /// In bytes, without its text. `secret` finds the resource of that kind with a name.
@@ -150,5 +165,16 @@ mod tests {
         let length = table.to_string().len();
         let bytes = memory_of(&crate::check(&[table], "demo").unwrap(), length);
         assert!((1_400_000..3_000_000).contains(&bytes), "{bytes}");
+    }
+
+    /// Envoy grew by 170 MiB for the two copies of 4,000 chains.
+    #[test]
+    fn each_prefix_of_statistics_counts_once() {
+        let bytes = |prefixes: usize| {
+            let chains = Vec::from_iter((0..4000).map(|at| json!({"stat_prefix": format!("s{}", at % prefixes)})));
+            let resources = vec![json!({"@type": Kind::Listener.url(), "filter_chains": chains})];
+            memory_of(&Checked { resources, ..Checked::default() }, 0)
+        };
+        assert!(bytes(4000) > 85 << 20 && bytes(2) < 1 << 20);
     }
 }
