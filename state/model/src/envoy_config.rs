@@ -101,6 +101,13 @@ impl EnvoyConfigName {
     pub const KIND: &'static str = "CiliumEnvoyConfig";
     pub const CLUSTERWIDE_KIND: &'static str = "CiliumClusterwideEnvoyConfig";
 
+    /// For one that the operator makes of other objects: their namespace, which is empty for the shared Ingresses.
+    pub fn made_for(&self) -> Option<&str> {
+        let mut parts = self.name.split('.');
+        let is_made = matches!(parts.next(), Some("cilium-gateway" | "cilium-ingress" | "cilium-mesh"));
+        (self.namespace.is_empty() && is_made).then(|| parts.next().unwrap_or_default())
+    }
+
     pub fn kind(&self) -> &'static str {
         if self.namespace.is_empty() { Self::CLUSTERWIDE_KIND } else { Self::KIND }
     }

@@ -47,7 +47,12 @@ pub(super) fn take(fields: &mut Fields<'_>, ports: &[Port<'_>], context: &mut Co
         if context.direction == Direction::Ingress || requests.is_some() {
             return listener.refuse("a listener is allowed only in egress, and not beside rules");
         }
-        if let Some(tls) = names.as_ref().or(terminating.as_ref()).or(originating.as_ref()) {
+        let owner = proxied.listener.as_ref().and_then(|named| named.config.made_for());
+        if owner.is_some_and(|owner| !model::may_refer(context.namespace, owner, || false)) {
+            let rule =
+                "only a clusterwide policy may name the listener of another namespace's Ingress, Gateway or route";
+            context.miss(listener, rule, NOTHING);
+        } else if let Some(tls) = names.as_ref().or(terminating.as_ref()).or(originating.as_ref()) {
             context.miss(tls, "rules for TLS are not supported beside a listener", NOTHING);
         } else if context.options.gateway.as_ref().is_some_and(|options| !options.uses_configs()) {
             context.miss(listener, "a listener needs --enable-envoy-config, and Envoy", NOTHING);

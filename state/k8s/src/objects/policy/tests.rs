@@ -260,6 +260,24 @@ fn a_secret_of_another_namespace_must_be_shared() {
     }
 }
 
+/// Regression: a pod got to a backend with the client certificate of another namespace's Gateway.
+#[test]
+fn a_listener_that_was_made_for_another_namespace_cannot_be_named() {
+    let opens = |name: &str| {
+        let listener =
+            format!("listener: {{name: l, envoyConfig: {{kind: CiliumClusterwideEnvoyConfig, name: {name}}}}}");
+        let spec =
+            format!("{SUBJECT}  egress: [{{toPorts: [{{ports: [{{port: '80', protocol: TCP}}], {listener}}}]}}]");
+        let (rules, _) = with_options(&spec, &ParseOptions { gateway: None, ..ParseOptions::test() }).unwrap();
+        rules[0].missing.is_empty()
+    };
+    assert!(opens("for-all") && opens("cilium-gateway.shop.edge.80"));
+    for name in ["cilium-gateway.bank.edge.80", "cilium-mesh.bank.web.80", "cilium-ingress.bank.web", "cilium-ingress"]
+    {
+        assert!(!opens(name), "{name}");
+    }
+}
+
 /// Regression: an upgrade from 0.2.0 refused such policies, and opened their pods.
 #[test]
 fn with_the_defaults_of_0_2_an_error_in_what_it_did_not_read_closes_only_its_ports() {
