@@ -121,6 +121,7 @@ pub(crate) fn add(
     plan.holders = plan.holders.take().map(|_| owners.holders(has_room));
     if let Some((mut shared, service)) = shared.zip(shared_service) {
         if is_enforced {
+            owners.keep_own_certificates(&mut shared, has_room);
             owners.keep_from_passthrough(&mut shared, has_room);
             owners.close_those_without_room(&mut shared, has_room);
         }

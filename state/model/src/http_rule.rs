@@ -12,6 +12,8 @@ use crate::{HttpRequest, SecretName};
 /// The most memory that a compiled expression may take.
 const MAX_COMPILED: usize = 64 << 20;
 const MAX_COMPILED_IN_0_2: usize = 1 << 20;
+/// Our bootstrap lets Envoy take 100,000.
+const MAX_INSTRUCTIONS: usize = 99_000;
 
 /// All parts must match; a missing part matches everything.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -101,6 +103,11 @@ impl HttpPattern {
         portable::is_portable(&self.0)
     }
 
+    /// Whether a portable one stays within Envoy's limit for one expression, also with a little around it.
+    pub fn fits_envoy(&self) -> bool {
+        regex_syntax::parse(&self.0).is_ok_and(|expression| most_instructions(&expression) <= MAX_INSTRUCTIONS)
+    }
+
     /// Whether release 0.2.0 takes it. That compiles each pattern, and refuses the whole policy for one that is too large.
     pub fn is_taken_by_0_2(&self) -> bool {
         compile(&translate(&self.0), MAX_COMPILED_IN_0_2).is_ok()
@@ -136,6 +143,29 @@ fn size(expression: &Hir) -> usize {
         HirKind::Capture(group) => size(&group.sub),
         HirKind::Repetition(times) => size(&times.sub).saturating_mul(times.max.unwrap_or(times.min).max(1) as usize),
         HirKind::Concat(parts) | HirKind::Alternation(parts) => parts.iter().map(size).fold(1, usize::saturating_add),
+    }
+}
+
+/// In RE2. Unlike [`size`], it is never too low.
+fn most_instructions(expression: &Hir) -> usize {
+    /// For all sequences of UTF-8.
+    const BEYOND_ASCII: usize = 9;
+    match expression.kind() {
+        HirKind::Empty | HirKind::Look(_) => 1,
+        HirKind::Literal(literal) => literal.0.len(),
+        HirKind::Class(Class::Unicode(class)) => {
+            let of_ascii = class.ranges().iter().filter(|range| range.start().is_ascii()).count();
+            of_ascii + if class.is_ascii() { 0 } else { BEYOND_ASCII }
+        }
+        HirKind::Class(Class::Bytes(class)) => class.ranges().len(),
+        HirKind::Capture(group) => most_instructions(&group.sub).saturating_add(2),
+        HirKind::Repetition(times) => {
+            let copies = times.max.unwrap_or(times.min).max(1) as usize;
+            let branches = times.max.map_or(2, |max| 2 * max.saturating_sub(times.min) as usize);
+            most_instructions(&times.sub).saturating_mul(copies).saturating_add(branches)
+        }
+        HirKind::Concat(parts) => parts.iter().map(most_instructions).fold(0, usize::saturating_add),
+        HirKind::Alternation(parts) => parts.iter().map(most_instructions).fold(parts.len(), usize::saturating_add),
     }
 }
 
@@ -207,5 +237,13 @@ mod tests {
                 pattern.matches("a");
             }
         }
+    }
+
+    /// Envoy counted 140,005 instructions for the last.
+    #[test]
+    fn groups_and_branches_count_towards_envoys_limit() {
+        let fits = |text: String| text.parse::<HttpPattern>().unwrap().fits_envoy();
+        assert!(fits("/[^/]{1,255}".repeat(20)) && fits("((((a)))){0,1000}".repeat(8)));
+        assert!(!fits("((((a)))){0,1000}".repeat(14)));
     }
 }

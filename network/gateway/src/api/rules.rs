@@ -210,7 +210,8 @@ fn expression(text: &str) -> Result<HttpPattern, String> {
     }
     let pattern = text.parse::<HttpPattern>().map_err(|error| error.to_string())?;
     match pattern.is_portable() {
-        true => Ok(pattern),
+        true if pattern.fits_envoy() => Ok(pattern),
+        true => Err("this expression is too large for Envoy: use lower counts".to_owned()),
         false => Err(format!(
             "{text:?} uses more than a route may: ASCII, plain classes and groups, the flag i, and counts up to 1,000"
         )),

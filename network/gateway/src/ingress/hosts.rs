@@ -72,14 +72,24 @@ impl Hosts {
         name.starts_with('*') && self.paths.keys().flatten().chain(by_default).any(needs)
     }
 
-    /// For Envoy the star is any number of labels.
+    /// The certificate of this namespace that is nearest to the name.
+    pub(super) fn own_certificate(&self, host: &str, namespace: &str) -> Option<&Tls> {
+        let mut all = self.tls_entries(host).map(|(_, tls)| tls);
+        all.find(|tls| matches!(tls, Tls::Terminated(secret) if *secret.namespace == *namespace))
+    }
+
     fn tls_entry(&self, host: &str) -> Option<(&Option<String>, &Tls)> {
+        self.tls_entries(host).next()
+    }
+
+    /// From the narrowest. For Envoy the star is any number of labels.
+    fn tls_entries(&self, host: &str) -> impl Iterator<Item = (&Option<String>, &Tls)> {
         let wildcards = host.match_indices('.').map(|(dot, _)| Some(format!("*{}", &host[dot..])));
         [Some(host.to_owned())]
             .into_iter()
             .chain(wildcards)
             .chain([None])
-            .find_map(|name| self.tls.get_key_value(&name))
+            .filter_map(|name| self.tls.get_key_value(&name))
     }
 
     pub(super) fn listener(&self) -> Listener {
@@ -227,9 +237,12 @@ impl Path {
 /// What ingress-nginx would guard, too. An open rule for a shorter path may lead to the same backend, which may merge and decode slashes.
 fn other_spellings(path: &PathMatch) -> Option<PathMatch> {
     const SLASHES: &str = "(/|%2[fF]|%5[cC])+";
+    /// Of a longer path, all that begins so is closed. Envoy limits the size of an expression.
+    const MOST_BYTES: usize = 2000;
     let loosely = |text: &str| -> String {
         let spelling = |byte: u8| if byte == b'/' { SLASHES.to_owned() } else { format!(r"\x{byte:02x}") };
-        text.bytes().map(spelling).collect()
+        let rest = (text.len() > MOST_BYTES).then(|| ".*".to_owned());
+        text.bytes().take(MOST_BYTES).map(spelling).chain(rest).collect()
     };
     let is_literal = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte));
     let pattern = match path {

@@ -87,6 +87,16 @@ impl<'a> Owners<'a> {
         Holders { hosts, ..Holders::default() }
     }
 
+    /// Keeps another namespace's wildcard from coming between a host and a wider certificate of its owner.
+    pub(super) fn keep_own_certificates(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
+        for (host, owner) in self.0.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
+            let own = listener.own_certificate(host, &owner.namespace);
+            if let Some(own) = own.filter(|own| listener.tls_for(host) != Some(*own)).cloned() {
+                listener.tls.entry(Some((*host).to_owned())).or_insert(own);
+            }
+        }
+    }
+
     /// Closes TLS for the hosts whose connections another namespace would get by a wider name.
     pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
         for (host, owner) in self.0.iter().filter(|(_, owner)| has_room(owner)) {

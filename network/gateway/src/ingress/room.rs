@@ -22,6 +22,15 @@ struct Cost {
     memory: usize,
 }
 
+/// What the certificates of all Ingresses mean for the cost of one.
+struct Certified<'a> {
+    has_tls: bool,
+    /// The first Secret of each wildcard.
+    wildcards: BTreeMap<&'a str, Option<&'a SecretName>>,
+    /// The namespaces with a certificate for a wildcard or for all hosts. Each of their hosts may need a chain to keep it.
+    with_wider: BTreeSet<&'a str>,
+}
+
 /// The namespaces and names of those that do not fit. The oldest must come first.
 pub(super) fn left_out<'a>(
     ingresses: &[&'a Ingress],
@@ -37,7 +46,8 @@ pub(super) fn left_out<'a>(
     let is_fair = options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
     // One namespace's first certificate must not raise the price for all others.
     let has_tls = is_fair || ingresses.iter().any(|ingress| !ingress.tls.is_empty());
-    let costs: Vec<Cost> = ingresses.iter().map(|it| cost(it, has_tls, &wildcards, closed, options)).collect();
+    let certified = Certified { has_tls, wildcards, with_wider: with_wider_certificates(ingresses, options) };
+    let costs: Vec<Cost> = ingresses.iter().map(|it| cost(it, &certified, closed, options)).collect();
     let parts = ingresses.iter().enumerate().map(|(position, ingress)| Part {
         position,
         namespace: &ingress.namespace,
@@ -65,6 +75,19 @@ pub(super) fn left_out<'a>(
     positions.into_iter().map(names).collect()
 }
 
+fn with_wider_certificates<'a>(ingresses: &[&'a Ingress], options: &Options) -> BTreeSet<&'a str> {
+    let has_wider = |ingress: &&&Ingress| {
+        let has_wide_rule = ingress.paths.iter().any(|path| path.host.as_deref().is_none_or(|it| it.starts_with('*')));
+        let is_for_all = ingress.default_backend.is_some() || has_wide_rule;
+        ingress
+            .tls
+            .iter()
+            .any(|tls| tls.hosts.iter().any(|it| it.starts_with('*')) || (tls.hosts.is_empty() && is_for_all))
+    };
+    let has_owners = options.api.defaults.have(NewDefault::HostOwners);
+    ingresses.iter().filter(|_| has_owners).filter(has_wider).map(|ingress| &*ingress.namespace).collect()
+}
+
 fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
     let mut room = MAX_BYTES;
     let mut positions = Vec::new();
@@ -78,20 +101,15 @@ fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
 }
 
 /// A listener that ends TLS has all routes once more.
-fn cost(
-    ingress: &Ingress,
-    has_tls: bool,
-    wildcards: &BTreeMap<&str, Option<&SecretName>>,
-    closed: &ClosedPaths<'_>,
-    options: &Options,
-) -> Cost {
+fn cost(ingress: &Ingress, certified: &Certified<'_>, closed: &ClosedPaths<'_>, options: &Options) -> Cost {
     let mut alone = Hosts::default();
-    if has_tls {
-        alone.tls.insert(Some(String::new()), Tls::Terminated(SecretName { namespace: "".into(), name: "".into() }));
+    let nameless = Tls::Terminated(SecretName { namespace: "".into(), name: "".into() });
+    if certified.has_tls {
+        alone.tls.insert(Some(String::new()), nameless.clone());
     }
     // Beside another namespace's certificate for its wildcard, each of its hosts needs a chain.
     for host in ingress.tls.iter().flat_map(|tls| &tls.hosts) {
-        if let Some(Some(first)) = wildcards.get(host.as_str())
+        if let Some(Some(first)) = certified.wildcards.get(host.as_str())
             && first.namespace != ingress.namespace
         {
             alone.tls.insert(Some(host.clone()), Tls::Terminated((*first).clone()));
@@ -104,6 +122,11 @@ fn cost(
     };
     let before = measure(&alone);
     fill(&mut alone, ingress, closed, options);
+    if certified.with_wider.contains(&*ingress.namespace) {
+        for host in alone.paths.keys().filter(|host| host.is_some()) {
+            alone.tls.entry(host.clone()).or_insert_with(|| nameless.clone());
+        }
+    }
     let after = measure(&alone);
     Cost { text: after.text - before.text, memory: after.memory.saturating_sub(before.memory) }
 }

@@ -137,7 +137,8 @@ fn path(given: &v1::HTTPIngressPath, at: &str, remarks: &mut Vec<Remark>) -> Res
             let pattern = text.parse::<HttpPattern>().map_err(|error| Refused::at(&at, error.to_string()))?;
             // One that Envoy refuses would take the routes of all shared Ingresses with it.
             match pattern.is_portable() {
-                true => Ok(PathMatch::Expression(pattern)),
+                true if pattern.fits_envoy() => Ok(PathMatch::Expression(pattern)),
+                true => Err(Refused::at(at, "this expression is too large for Envoy: use lower counts")),
                 false => Err(Refused::at(at, format!("{text:?} {PORTABLE}"))),
             }
         }

@@ -336,3 +336,21 @@ fn a_host_that_passes_tls_on_gives_its_plain_requests_to_no_other_namespace() {
     assert!(answer(&made.objects[0], "shop.apps.test", "/").starts_with("b:"));
     assert_eq!(answer(&made.objects[0], "bank.apps.test", "/"), "404");
 }
+
+#[test]
+fn a_wildcard_of_another_namespace_takes_no_host_from_a_wider_certificate_of_its_owner() {
+    let mut passing = at(of("b", "*.apps.test", None), "Prefix", "/");
+    passing["metadata"]["annotations"]["ingress.cilium.io/tls-passthrough"] = "enabled".into();
+    for rival in [of("b", "b.apps.test", Some("*.apps.test")), passing] {
+        let made = plan(&[of("a", "a.test", Some("*.test")), of("a", "shop.apps.test", None), rival], &shared());
+        assert!(chain(&made, "shop.apps.test").is_some_and(|chain| chain.contains("a/cert")));
+    }
+}
+
+#[test]
+fn a_long_closed_path_makes_no_expression_that_envoy_refuses() {
+    let made = plan(&[guarded(at(of("a", "a.test", None), "Prefix", &"/a".repeat(12_000)))], &shared());
+    let routes = made.objects[0]["spec"]["resources"][1]["virtual_hosts"][0]["routes"].as_array().unwrap();
+    let pattern = routes.iter().find_map(|route| route["match"]["safe_regex"]["regex"].as_str()).unwrap();
+    assert!(pattern.parse::<model::HttpPattern>().unwrap().fits_envoy());
+}
