@@ -65,7 +65,7 @@ pub(super) fn both_go_back(scene: &Scene) -> Result<()> {
     let is_0_2 = scene.release == V0_2;
     for cluster in scene.stage().clusters() {
         let name = &cluster.plan.name;
-        let encrypts = scene.settings[name].options["enable-wireguard"] == "true";
+        let encrypts = scene.settings[name].options.get("enable-wireguard").is_some_and(|it| it == "true");
         let said =
             scene.release.prepare(encrypts, |words| scene.causeway(cluster, &format!("prepare-downgrade {words}")))?;
         roll_out(cluster)?;
