@@ -79,7 +79,7 @@ pub(crate) fn add(
             expects_proxy_protocol: options.enable_ingress_proxy_protocol,
             trusted_hops: options.ingress_default_xff_num_trusted_hops,
             translates_grpc_web: true,
-            strips_host_dot: options.api.defaults.have(NewDefault::HostOwners),
+            ignores_host_dot: options.api.defaults.have(NewDefault::HostOwners),
             ..Settings::default()
         },
         ..Hosts::default()

@@ -45,7 +45,7 @@ pub(crate) struct Settings {
     pub(crate) translates_grpc_web: bool,
     pub(crate) has_cors: bool,
     /// Whether `shop.example.` is the host `shop.example`. Otherwise whoever has a rule without a host gets it.
-    pub(crate) strips_host_dot: bool,
+    pub(crate) ignores_host_dot: bool,
     pub(crate) server_header: Option<String>,
     /// Envoy's formats of access logs.
     pub(crate) request_logs: Vec<Value>,

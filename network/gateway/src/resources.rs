@@ -38,7 +38,7 @@ pub(crate) fn of(listener: &Listener) -> (Vec<Value>, BTreeSet<ServiceRef>) {
         first["address"] = json!({"socket_address": {"address": "0.0.0.0", "port_value": port}});
     }
     let mut resources = vec![first];
-    resources.extend(listener.tables.iter().map(|table| routes::table(table, &mut used)));
+    resources.extend(listener.tables.iter().map(|table| routes::table(table, &listener.settings, &mut used)));
     resources.extend(used.resources.into_values());
     (resources, used.backends)
 }
@@ -110,9 +110,6 @@ fn manager(settings: &Settings, table: &str, is_secure: bool) -> Value {
         // Otherwise /public/../admin would reach a backend of which only /public is published.
         "normalize_path": true,
     });
-    if settings.strips_host_dot {
-        config["strip_trailing_host_dot"] = true.into();
-    }
     if let Some(transformation) = &settings.server_header {
         config["server_header_transformation"] = transformation.as_str().into();
     }

@@ -100,7 +100,7 @@ pub(super) fn settings(parameters: &Parameters, options: &Options) -> Settings {
         is_transparent: false,
         translates_grpc_web: parameters.http_options.grpc_web_translation.enabled.unwrap_or(true),
         has_cors: true,
-        strips_host_dot: options.defaults.have(model::NewDefault::HostOwners),
+        ignores_host_dot: options.defaults.have(model::NewDefault::HostOwners),
         server_header: parameters.envoy.server_header_transformation.clone(),
         request_logs: logs("HTTP"),
         connection_logs: logs("TCP"),

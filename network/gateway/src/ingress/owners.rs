@@ -17,10 +17,10 @@ const HOLDERS: &str = "causeway/host-owners";
 
 /// How many hosts without room that annotation has. All annotations of an object may have 256 KiB.
 const MAX_WAITING: usize = 200;
-/// What the object has left for hosts that it only refuses. Each takes a chain, and has its name there and in both tables.
+/// What the object has left for hosts that it only refuses. Each takes a chain, and has its name there and in both tables, also with a dot.
 const SPARE_BYTES: usize = 150_000;
 const CLOSED_BYTES: usize = 130;
-const CLOSED_COPIES: usize = 5;
+const CLOSED_COPIES: usize = 7;
 
 /// Who has been served until now.
 #[derive(Debug, Clone, Default)]

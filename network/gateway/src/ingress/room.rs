@@ -103,6 +103,7 @@ fn the_youngest<'a>(parts: impl Iterator<Item = Part<'a>>) -> Vec<usize> {
 /// A listener that ends TLS has all routes once more.
 fn cost(ingress: &Ingress, certified: &Certified<'_>, closed: &ClosedPaths<'_>, options: &Options) -> Cost {
     let mut alone = Hosts::default();
+    alone.settings.ignores_host_dot = options.api.defaults.have(NewDefault::HostOwners);
     let nameless = Tls::Terminated(SecretName { namespace: "".into(), name: "".into() });
     if certified.has_tls {
         alone.tls.insert(Some(String::new()), nameless.clone());

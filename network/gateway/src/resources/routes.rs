@@ -8,17 +8,22 @@ use xds::{Kind, typed};
 
 use super::clusters::Used;
 use crate::listener::{
-    Action, Changes, Comparison, Condition, Cors, Handling, Match, NewPath, Redirect, Route, RouteTable, Weighted,
+    Action, Changes, Comparison, Condition, Cors, Handling, Match, NewPath, Redirect, Route, RouteTable, Settings,
+    Weighted,
 };
 
 const MILLION: u64 = 1_000_000;
 
-pub(super) fn table(table: &RouteTable, used: &mut Used) -> Value {
+pub(super) fn table(table: &RouteTable, settings: &Settings, used: &mut Used) -> Value {
     let domain = |host: &Option<String>| host.clone().unwrap_or("*".to_owned());
     let mut hosts = Vec::new();
     for (host, groups) in &table.hosts {
         let aliases = host.as_ref().and_then(|host| table.aliases.get(host)).into_iter().flatten().cloned();
-        let domains: Vec<String> = [domain(host)].into_iter().chain(aliases).collect();
+        let mut domains: Vec<String> = [domain(host)].into_iter().chain(aliases).collect();
+        // Envoy could strip the dot, but to turn that on would end the listener's connections.
+        if settings.ignores_host_dot && host.is_some() {
+            domains.extend(Vec::from_iter(domains.iter().map(|name| format!("{name}."))));
+        }
         let mut made = json!({"name": domain(host), "domains": domains});
         made["routes"] = groups.iter().flat_map(|group| group.iter()).flat_map(|it| route(it, used)).collect();
         hosts.push(made);

@@ -43,11 +43,12 @@ pub(crate) fn size(listener: &Listener) -> Size {
     }
     let mut of_route: HashMap<*const Route, usize> = HashMap::new();
     let mut groups: HashMap<*const Rc<Route>, Repeated<'_>> = HashMap::new();
+    let copies_of_host = if listener.settings.ignores_host_dot { 3 } else { 2 };
     for table in &listener.tables {
         size.total += table.misdirected.iter().flatten().map(|host| host.len() + 3).sum::<usize>() + 5 * OVERHEAD;
         for (host, all) in &table.hosts {
             let owner = all.first().and_then(|group| group.first()).map(|route| route.owner);
-            size.add(owner, OVERHEAD + 2 * host.as_ref().map_or(0, String::len));
+            size.add(owner, OVERHEAD + copies_of_host * host.as_ref().map_or(0, String::len));
             for (index, group) in all.iter().enumerate() {
                 let repeated = groups.entry(group.as_ptr()).or_insert_with(|| {
                     let measure = |route: &Rc<Route>| {

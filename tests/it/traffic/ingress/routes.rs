@@ -46,6 +46,7 @@ pub(crate) fn hosts_and_paths(cluster: &Cluster) -> Result<()> {
         ("shop.example", "/b", "404"),
         ("shop.example.", "/a", "far"),
         ("eu.shop.example:80", "/b", "far"),
+        ("eu.shop.example.:80", "/b", "far"),
         ("a.eu.shop.example", "/b", "404"),
         ("a.eu.shop.example", "/a", "near"),
     ])?;
