@@ -15,7 +15,7 @@ use crate::{
     maps::{CONFIG, ENCRYPTED_RANGES, ENCRYPTION_PEERS, TUNNELS},
     nat,
     next_hop::{Found, LOOPBACK_DEVICE, NextHop},
-    packet::{Packet, TCP, UDP},
+    packet::{ACK, Packet, SYN, TCP, UDP},
     quote, ranges,
     skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
 };
@@ -62,6 +62,8 @@ struct Headers<F: Family> {
     proto: u8,
     /// The first two words behind the IP header; zeros in a later fragment.
     ports: [u16; 2],
+    /// Whether it may begin a connection of TCP.
+    opens: bool,
     is_fragment: bool,
     is_later_fragment: bool,
 }
@@ -350,7 +352,7 @@ extern "C" fn is_clear_port(port: u32) -> u32 {
 }
 
 #[inline(always)]
-fn is_at_wireguard(skb: Skb) -> bool {
+pub fn is_at_wireguard(skb: Skb) -> bool {
     let has_device = |both: &u64| *both as u32 == skb.ifindex() || (*both >> 32) as u32 == skb.ifindex();
     WIREGUARD.load() != 0 && l3() != ETH && CONFIG.get(ConfigCell::WireguardDevices as u32).is_some_and(has_device)
 }
@@ -385,7 +387,17 @@ impl<F: Family> Headers<F> {
         };
         let ports = if is_later_fragment { None } else { skb.load::<[u16; 2]>(l3() + l4) };
         let is_fragment = if F::V6 { l4 == 48 } else { u16::from_be(fragment) & 0x3fff != 0 };
-        Some(Self { source, destination, proto, ports: ports.unwrap_or_default(), is_fragment, is_later_fragment })
+        let opens =
+            proto == TCP && skb.load_far::<u8>(l3() + l4 + 13).is_none_or(|flags| flags & ACK == 0 && flags & SYN != 0);
+        Some(Self {
+            source,
+            destination,
+            proto,
+            ports: ports.unwrap_or_default(),
+            opens,
+            is_fragment,
+            is_later_fragment,
+        })
     }
 
     #[inline(always)]
@@ -414,7 +426,9 @@ impl<F: Family> Headers<F> {
     #[inline(always)]
     fn leads_to_keys(&self) -> bool {
         if self.proto == TCP {
-            return (is_clear_port(self.ports[0].into()) | is_clear_port(self.ports[1].into())) != 0;
+            // Anybody can choose a source port, and would reach all servers of the node.
+            let source = if self.opens { 0 } else { self.ports[0] };
+            return (is_clear_port(source.into()) | is_clear_port(self.ports[1].into())) != 0;
         }
         // Neighbour discovery.
         F::V6 && self.proto == F::ICMP && matches!(self.ports[0].to_ne_bytes()[0], 133..=137)

@@ -9,7 +9,7 @@ use crate::{
     family::Family,
     fault::{Fault, fault},
     from_host,
-    globals::{EGRESS_GATEWAY, HOST_FIREWALL, MASQUERADES_TO_NODES, NATIVE_ROUTING},
+    globals::{EGRESS_GATEWAY, HOST_FIREWALL, MASQUERADES_TO_NODES, NATIVE_ROUTING, WIREGUARD},
     hook::{hook, next},
     host_firewall, host_services, ipcache,
     maps::NO_MASQUERADE,
@@ -81,6 +81,9 @@ fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i
     if !nat::applies(packet) {
         return Ok(ACT_NEXT);
     }
+    if returns_through_tunnel() && subprogram!(gateway_reply4, gateway_reply6, set_key_of_reply(skb, packet)) != 0 {
+        return into_tunnel(skb);
+    }
     if egress::leaves_here(skb, packet) && !proxy::answers(skb) && opens_to_world(packet) {
         return as_gateway(skb, packet);
     }
@@ -149,6 +152,28 @@ fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<i3
         }
         _ => nat::apply(skb, packet).map(|()| ACT_NEXT),
     }
+}
+
+/// With native routing, the peer's WireGuard accepts no address from outside, so a gateway's replies would pass beside it.
+#[inline(always)]
+fn returns_through_tunnel() -> bool {
+    EGRESS_GATEWAY.load() != 0 && NATIVE_ROUTING.load() != 0 && WIREGUARD.load() != 0
+}
+
+/// Returns whether the packet answers a flow of another node's pod that has left here, and has its tunnel key.
+#[inline(always)]
+fn set_key_of_reply<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    if !encryption::is_at_wireguard(skb) {
+        return false;
+    }
+    packet.begin_rewrite();
+    packet.key = packet.flow.reversed(CtScope::OUT);
+    let has_left_here = F::nat().get(&packet.key).is_some_and(|entry| entry.reply == 0 && entry.backend_id == 0);
+    if !has_left_here || !is_world(ipcache::resolve::<F>(&packet.saddr()).identity) {
+        return false;
+    }
+    let node = ipcache::resolve::<F>(&packet.daddr()).behind();
+    node != 0 && encap::set_tunnel(skb, node, reserved::WORLD)
 }
 
 /// Ends the translation of datagrams that gives them another source than their gateway's. Such a flow may never end by itself.

@@ -124,8 +124,17 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("a floating address", ways::a_floating_address_is_covered)
         .step("a second subnet", ways::a_second_subnet_keeps_its_source)
         .in_both_families("others' masquerading", ways::masquerading_by_others_gets_a_known_source)
+        .step("a clear source port", ways::a_clear_source_port_opens_nothing)
         .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
+        .run();
+}
+
+#[test]
+fn wireguard_covers_gateways_with_native_routing() {
+    let more = ["--routing-mode=native", "--auto-direct-node-routes", "--enable-egress-gateway"];
+    Steps::on(|| Method::Wireguard.at_the_edge(&more))
+        .in_both_families("replies", ways::the_replies_of_a_gateway_are_covered)
         .run();
 }
 

@@ -386,3 +386,47 @@ pub(super) fn no_node_passes_on_a_packet_with_a_nodes_address(cluster: &Cluster,
     ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
     Ok(())
 }
+
+/// Regression: a host without a key reached every port of a node, from another node's address and the port of a store.
+pub(super) fn a_clear_source_port_opens_nothing(cluster: &Cluster) -> Result<()> {
+    let [node, other] = &cluster.nodes;
+    let (from, to) = (other.at(false, 6443), node.at(false, PORT));
+    // It gets a copy of what the node's stack gets.
+    let receiver = UdpSocket::from(node.enter(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::TCP)))?);
+    receiver.set_read_timeout(Some(Duration::from_millis(300)))?;
+    let mut syn = [from.port().to_be_bytes(), to.port().to_be_bytes()].concat();
+    syn.extend([0, 0, 0, 1, 0, 0, 0, 0, 0x50, 2, 1, 0, 0, 0, 0, 0]);
+    let mut packet = packets::ip(from, to, 1, &syn, 1400).remove(0);
+    packet[9] = 6;
+    let before = dropped(&cluster.mesh, "east-1")?;
+    packets::send(&packets::raw_socket(&cluster.outside, to)?, &packet, to)?;
+    let (mut buffer, began) = ([0; 24], std::time::Instant::now());
+    while began.elapsed() < Duration::from_millis(300) && receiver.recv(&mut buffer).is_ok() {
+        ensure!(buffer[20..] != syn[..4], "the node's stack gets it");
+    }
+    ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
+    Ok(())
+}
+
+/// Regression: with native routing they passed beside WireGuard.
+pub(super) fn the_replies_of_a_gateway_are_covered(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { near, outside, nodes: [_, gateway], .. } = cluster;
+    let spec = json!({
+        "selectors": [{"podSelector": {"matchLabels": {"app": "near"}}}], "destinationCIDRs": ["0.0.0.0/0", "::/0"],
+        "egressGateway": {"nodeSelector": {"matchLabels": {"kubernetes.io/hostname": "east-2"}}},
+    });
+    cluster.apply("cilium.io/v2", "CiliumEgressGatewayPolicy", &spec)?;
+    let to = outside.at(ipv6, PORT);
+    wait_until("the pod has the gateway's address", SETTLE * 2, || {
+        ensure!(near.connect(to)?.seen_as == gateway.ip(ipv6));
+        Ok(())
+    })?;
+    let (node, family) = (&cluster.nodes[0], if ipv6 { "ip6" } else { "ip" });
+    let rule = format!("iifname eth0 {family} saddr {} {family} daddr {} counter;", to.ip(), near.ip(ipv6));
+    node.run(&format!("nft 'table inet seen {{ chain in {{ type filter hook prerouting priority 0; {rule} }}; }}'"))?;
+    near.exchange(to)?;
+    let counted = node.run("nft list table inet seen; nft delete table inet seen")?;
+    cluster.delete("CiliumEgressGatewayPolicy")?;
+    ensure!(counted.contains("packets 0 "), "{counted}");
+    Ok(())
+}
