@@ -188,13 +188,26 @@ impl Wireguard {
         self.devices[MAIN].is_userspace().then(|| Alarm::notice("encryption/userspace", text.to_owned()))
     }
 
-    pub(crate) fn rotation_notice(&self) -> Option<Alarm> {
+    /// A rotation gets a notice if it has failed, or has waited for longer than `patience`.
+    pub(crate) fn rotation_notice(&self, now: Instant, patience: Duration) -> Option<Alarm> {
+        let waiting = self.rotation.waits_since().filter(|since| now - *since > patience).map(|_| {
+            let first = self.rotation.waits_for().first().map_or("", String::as_str);
+            format!(
+                "the rotation of the key waits for {first}: let UDP {} through, and see to it that the stores are reached; \
+                 `causeway encrypt rotate-key --force` does not wait",
+                WIREGUARD_PORTS[SPARE]
+            )
+        });
+        self.rotation_failure().or(waiting).map(|text| Alarm::notice("encryption/rotation", text))
+    }
+
+    fn rotation_failure(&self) -> Option<String> {
         let error = self.rotation_error.as_ref()?;
         let advice = match self.keys.phase {
             Some(_) => "the rotation goes on when that is mended",
             None => "the old key stays: mend that, and run `causeway encrypt rotate-key` again",
         };
-        Some(Alarm::notice("encryption/rotation", format!("cannot {error}; {advice}")))
+        Some(format!("cannot {error}; {advice}"))
     }
 
     pub(crate) fn status(&self, config: &Config, own: &Node) -> Result<WireguardStatus> {
@@ -231,7 +244,7 @@ impl Wireguard {
             implementation: if self.devices[MAIN].is_userspace() { "userspace" } else { "kernel" }.to_owned(),
             rotation: self.keys.phase.map(Phase::name).or(requested).unwrap_or_default().to_owned(),
             rotation_waits_for: self.rotation.waits_for().to_vec(),
-            rotation_error: self.rotation_notice().map(|alarm| alarm.message.to_string()).unwrap_or_default(),
+            rotation_error: self.rotation_failure().unwrap_or_default(),
             interfaces: vec![interface(MAIN)?, interface(SPARE)?],
         })
     }

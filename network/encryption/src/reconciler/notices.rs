@@ -96,7 +96,7 @@ impl Reconciler {
                 let text = format!(
                     "no WireGuard handshake{meanwhile}; if the node is up, let UDP 51871 through, or run `causeway doctor`"
                 );
-                vec![notice("no-handshake", silent, &text), it.notice(), it.rotation_notice()]
+                vec![notice("no-handshake", silent, &text), it.notice(), it.rotation_notice(now, SILENCE)]
             }
             Method::Ipsec(it) => {
                 let text = "it has another IPsec key; give all nodes of all clusters the same --ipsec-key-file";

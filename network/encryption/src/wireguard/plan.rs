@@ -83,7 +83,8 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
         let theirs = Phase::of(&peer.node);
         let spare = spare.filter(|key| (phase.is_some() || theirs.is_some()) && !plan.peers[SPARE].contains_key(key));
         // A handshake with its new key would tell a node that rotates too that it may come back to the key that we are about to drop.
-        let is_held_back = phase == Some(Phase::Leaving) && spare.is_some() && !views[MAIN].peers.contains_key(&main);
+        let both_rotate = phase == Some(Phase::Leaving) && theirs == Some(Phase::Returning);
+        let is_held_back = both_rotate && spare.is_some() && !views[MAIN].peers.contains_key(&main);
         for (device, key) in [(MAIN, Some(main).filter(|_| !is_held_back)), (SPARE, spare)] {
             let Some(key) = key else { continue };
             let address = peer.node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
@@ -159,5 +160,17 @@ mod tests {
             let holders: Vec<_> = plan.peers[MAIN].iter().filter(|(_, peer)| !peer.allowed.is_empty()).collect();
             assert_eq!((holders.len(), holders[0].0), (1, &PublicKey([alive; 32])));
         }
+    }
+
+    /// Regression: with the spare port closed, a reboot or a new node found no way.
+    #[test]
+    fn a_rotation_that_waits_keeps_no_new_peer_from_the_main_device() {
+        let config = config(&["--enable-wireguard"]);
+        let mut node = Arc::unwrap_or_clone(with_key("east", 2, 7));
+        node.annotations.insert(crate::published::SPARE_KEY.to_owned(), PublicKey([8; 32]).to_string());
+        let peer = Peer::new(&config, &config.own, Arc::new(node), None);
+        let view = View { peers: &BTreeMap::new(), handshakes: &BTreeMap::new() };
+        let plan = plan(&config, Some(Phase::Leaving), &[peer], &[view, view]);
+        assert_eq!((plan.peers[MAIN].len(), plan.peers[SPARE].len(), plan.ways[0]), (1, 1, MAIN));
     }
 }

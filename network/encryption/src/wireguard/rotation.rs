@@ -41,6 +41,7 @@ pub(super) struct Rotation {
     is_requested: bool,
     is_forced: bool,
     waits_for: Vec<String>,
+    waits_since: Option<Instant>,
     ready_since: Option<Instant>,
 }
 
@@ -73,8 +74,13 @@ impl Rotation {
         &self.waits_for
     }
 
+    pub(super) fn waits_since(&self) -> Option<Instant> {
+        self.waits_since
+    }
+
     pub(super) fn step(&mut self, phase: Option<Phase>, round: &Round<'_>, views: &[View<'_>; 2]) -> Option<Step> {
         self.waits_for.clear();
+        let waits_since = self.waits_since.take();
         if phase.is_none() && !self.is_requested {
             self.is_forced = false;
             return None;
@@ -91,6 +97,7 @@ impl Rotation {
         self.waits_for.extend(round.peers.iter().filter(is_late).map(|peer| peer.name()));
         self.waits_for.extend((!round.is_complete).then(|| "the nodes of a cluster that cannot be read".to_owned()));
         if !self.waits_for.is_empty() && !self.is_forced {
+            self.waits_since = waits_since.or(Some(round.now));
             self.ready_since = None;
             return None;
         }
