@@ -424,7 +424,8 @@ pub(super) fn the_replies_of_a_gateway_are_covered(cluster: &Cluster, ipv6: bool
     let (node, family) = (&cluster.nodes[0], if ipv6 { "ip6" } else { "ip" });
     let rule = format!("iifname eth0 {family} saddr {} {family} daddr {} counter;", to.ip(), near.ip(ipv6));
     node.run(&format!("nft 'table inet seen {{ chain in {{ type filter hook prerouting priority 0; {rule} }}; }}'"))?;
-    near.exchange(to)?;
+    // The host outside learns the smaller MTU from its first large answer.
+    wait_until("large datagrams are answered", SETTLE * 2, || near.exchange(to))?;
     let counted = node.run("nft list table inet seen; nft delete table inet seen")?;
     cluster.delete("CiliumEgressGatewayPolicy")?;
     ensure!(counted.contains("packets 0 "), "{counted}");
