@@ -9,6 +9,10 @@ use crate::{Fields, Invalid, demands, walk};
 
 /// Each mutation sees what the last has written, so one that reads a header twice doubles it.
 const MAX_READS_IN_MUTATIONS: usize = 8;
+/// Envoy repeats names in each of their statistics.
+const MAX_NAME: usize = 256;
+/// They tell of the node, and each expression takes a kilobyte.
+const CLOSED_COMMANDS: [&str; 3] = ["%CEL(", "%TYPED_CEL(", "%HOSTNAME"];
 
 #[derive(Debug, Clone, Copy)]
 enum Bound {
@@ -46,6 +50,7 @@ pub fn check_allowed(resources: &[Value]) -> Result<(), Invalid> {
         // A walk that fails leaves its value damaged, and older defaults serve it all the same.
         walk(&mut resource.clone(), &mut |message, package, fields| {
             check_fields(message, fields)?;
+            check_texts(message, fields)?;
             if message == "Mutations" {
                 commands += fields.values().map(count_commands_that_read).sum::<usize>();
             }
@@ -59,6 +64,19 @@ pub fn check_allowed(resources: &[Value]) -> Result<(), Invalid> {
         .map_err(|invalid| invalid.within(&format!("[{index}]")))?;
     }
     Ok(())
+}
+
+fn check_texts(message: &str, fields: &Fields) -> Result<(), String> {
+    let is_long = |field: &&str| fields.get(*field).and_then(Value::as_str).is_some_and(|text| text.len() > MAX_NAME);
+    if let Some(field) = ["name", "stat_prefix"].into_iter().find(is_long) {
+        return Err(format!("{field} may have at most {MAX_NAME} letters"));
+    }
+    let formats = fields.values().filter(|_| ["HeaderValue", "SubstitutionFormatString"].contains(&message));
+    let used = |text: String| CLOSED_COMMANDS.into_iter().find(|command| text.contains(command));
+    match formats.map(Value::to_string).find_map(used) {
+        Some(command) => Err(format!("the command {command} is allowed only in a CiliumClusterwideEnvoyConfig")),
+        None => Ok(()),
+    }
 }
 
 /// Any command with an argument counts.
@@ -133,5 +151,17 @@ mod tests {
             check_allowed(&[crate::typed("extensions.filters.http.header_mutation.v3.HeaderMutation", fields)])
         };
         assert!(check(4).is_ok() && check(5).is_err_and(|invalid| invalid.rule.contains("may read headers 8 times")));
+    }
+
+    #[test]
+    fn long_names_and_commands_about_the_node_are_refused() {
+        let refusal = |name: &str, value: &str| {
+            let headers = json!([{"header": {"key": "x", "value": value}}]);
+            let table = json!({"@type": Kind::Routes.url(), "name": name, "request_headers_to_add": headers});
+            check_allowed(&[table]).err().map(|invalid| invalid.rule).unwrap_or_default()
+        };
+        assert_eq!(refusal("a", "%REQ(y)%"), "");
+        assert!(refusal(&"a".repeat(257), "").contains("256 letters"));
+        assert!(refusal("a", "%CEL(xds.node.id)%").contains("%CEL(") && refusal("a", "%HOSTNAME%").contains("%HOST"));
     }
 }

@@ -23,6 +23,8 @@ pub struct Checked {
     pub secrets: BTreeSet<SecretName>,
     /// The size of all expressions, in instructions.
     pub expressions: usize,
+    /// The clusters that Envoy may call for a client, beside its request.
+    pub called: BTreeSet<String>,
 }
 
 struct Checker<'a> {
@@ -120,6 +122,9 @@ impl<'a> Checker<'a> {
     fn message(&mut self, message: &str, fields: &Fields) -> Result<(), String> {
         let text = |field: &str| fields.get(field).and_then(Value::as_str);
         if let Some(cluster) = cluster_field(message).and_then(text) {
+            if ["RouteAction.RequestMirrorPolicy", "HttpUri", "GrpcService.EnvoyGrpc"].contains(&message) {
+                self.found.called.insert(cluster.to_owned());
+            }
             return self.needs(Kind::Cluster, cluster);
         }
         match message {

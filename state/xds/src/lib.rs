@@ -16,7 +16,7 @@ pub use check::{Checked, DETOUR, backends_of, check, host_port, secret_of};
 pub use kind::{Kind, encode, typed};
 pub use memory::{
     MAX_CHAIN_BYTES, PER_BACKEND, PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, PER_LISTENER, memory_of,
-    memory_of_cluster, memory_of_tls,
+    memory_of_cluster, memory_of_detours, memory_of_tls,
 };
 pub use rights::READS_ENVIRONMENT;
 pub use walk::{Fields, Invalid, cluster_field, walk};

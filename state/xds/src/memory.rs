@@ -12,6 +12,10 @@ pub const PER_LISTENER: usize = 128 << 10;
 const CLUSTER: usize = 32 << 10;
 /// The counters of a manager or filter. Those with the same prefix share them.
 const STATISTICS: usize = 24 << 10;
+const ROUTE_OF_DETOUR: usize = 1536;
+/// Each statistic of a cluster repeats its name. [`CLUSTER`] covers the usual ones.
+const PER_LETTER_OF_NAME: usize = 260;
+const USUAL_NAME: usize = 64;
 /// Each cluster has its own record of each backend.
 pub const PER_BACKEND: usize = 1536;
 pub const PER_BYTE_OF_JSON: usize = 10;
@@ -55,6 +59,11 @@ pub fn memory_of(Checked { resources, expressions, .. }: &Checked, json_len: usi
         .max(listeners * PER_LISTENER)
 }
 
+/// What the agent adds to each copy of an object that keeps its clients' addresses: a listener and a cluster for each called cluster.
+pub fn memory_of_detours(Checked { called, listeners, .. }: &Checked) -> usize {
+    called.len() * (PER_LISTENER + CLUSTER + listeners.len() * ROUTE_OF_DETOUR)
+}
+
 fn add_prefixes<'a>(value: &'a Value, all: &mut BTreeSet<&'a str>) {
     all.extend(value["stat_prefix"].as_str());
     let fields = value.as_object().into_iter().flat_map(|fields| fields.values());
@@ -63,7 +72,8 @@ fn add_prefixes<'a>(value: &'a Value, all: &mut BTreeSet<&'a str>) {
 
 /// In bytes, without its text. `secret` finds the resource of that kind with a name.
 pub fn memory_of_cluster<'a>(cluster: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
-    table(cluster).saturating_add(CLUSTER + memory_of_tls(cluster, secret))
+    let letters = cluster["name"].as_str().map_or(0, str::len).saturating_sub(USUAL_NAME);
+    table(cluster).saturating_add(CLUSTER + letters * PER_LETTER_OF_NAME + memory_of_tls(cluster, secret))
 }
 
 /// Of all contexts of TLS at any depth. Authorities in a Secret of Kubernetes are known only on the node, which counts them.
@@ -176,5 +186,18 @@ mod tests {
             memory_of(&Checked { resources, ..Checked::default() }, 0)
         };
         assert!(bytes(4000) > 85 << 20 && bytes(2) < 1 << 20);
+    }
+
+    /// Envoy grew by 290 MiB for the two copies of 640 mirrored clusters and 64 listeners.
+    #[test]
+    fn each_mirrored_cluster_pays_for_its_detour() {
+        let mirror = |at| json!({"cluster": format!("c{at}")});
+        let action = json!({"cluster": "c0", "request_mirror_policies": Vec::from_iter((0..640).map(mirror))});
+        let host = json!({"name": "all", "domains": ["*"], "routes": [{"match": {"prefix": "/"}, "route": action}]});
+        let mut resources = vec![json!({"@type": Kind::Routes.url(), "name": "a", "virtual_hosts": [host]})];
+        resources
+            .extend((0..640).map(|at| json!({"@type": Kind::Cluster.url(), "name": format!("c{at}"), "type": "EDS"})));
+        let checked = Checked { listeners: vec![String::new(); 64], ..crate::check(&resources, "demo").unwrap() };
+        assert!((145 << 20..180 << 20).contains(&memory_of_detours(&checked)));
     }
 }

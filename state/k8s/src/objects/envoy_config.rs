@@ -34,6 +34,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     }
     let text = serde_json::to_string(&checked.resources).expect("a value is always JSON");
     let [services, backends] = [services, backends].map(|list| list.map_or(Ok(Vec::new()), |list| list.items()));
+    let detours = xds::memory_of_detours(&checked);
     let mut config = EnvoyConfig {
         name: EnvoyConfigName { namespace: Arc::clone(&key.namespace), name: Arc::clone(&key.name) },
         uid: value["metadata"]["uid"].as_str().unwrap_or_default().to_owned(),
@@ -54,8 +55,10 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     for at in services? {
         config.services.push(redirect(&at, &config)?);
     }
-    // Each family has a copy.
-    config.memory = config.memory.saturating_mul(1 + usize::from(config.keeps_source));
+    if config.keeps_source {
+        // Each family has a copy.
+        config.memory = config.memory.saturating_add(detours).saturating_mul(2);
+    }
     config.tenants_memory = config.memory;
     if config.tenant.is_empty() && value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1 {
         config.tenant = config.services.first().map_or("", |first| first.service.namespace()).into();
