@@ -121,7 +121,8 @@ pub(crate) fn add(
     plan.holders = plan.holders.take().map(|_| owners.holders(has_room));
     if let Some((mut shared, service)) = shared.zip(shared_service) {
         if is_enforced {
-            owners.keep_own_certificates(&mut shared, has_room);
+            let certificates = fill::certificates(all_shared.iter().copied().filter(|it| has_room(it)), options);
+            owners.keep_own_certificates(&mut shared, &certificates, has_room);
             owners.keep_from_passthrough(&mut shared, has_room);
             owners.close_those_without_room(&mut shared, has_room);
         }

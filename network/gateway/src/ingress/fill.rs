@@ -1,6 +1,6 @@
 //! Adds an Ingress to what older ones have asked of a listener.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use model::{Ingress, IngressPath, NewDefault, PathMatch, ServiceRef};
@@ -31,7 +31,7 @@ pub(super) fn fill(
     options: &Options,
 ) -> Vec<String> {
     let mut filling = Filling { listener, ingress, options, problems: Vec::new() };
-    let wanted = filling.wanted();
+    let wanted = Wanted::of(ingress, options, &mut filling.problems);
     filling.add_server_names(&wanted);
     if !ingress.settings.is_passthrough {
         filling.prefer_own_certificates(&wanted);
@@ -45,27 +45,34 @@ pub(super) fn fill(
     filling.problems
 }
 
-impl Wanted {
-    fn certificate_of(&self, host: &Option<String>) -> Option<&Tls> {
-        let wildcard = host.as_deref().and_then(wildcard_of);
-        let of_name = |name: &Option<String>| self.0.iter().find(|(its, _)| its == name).map(|(_, tls)| tls);
-        [host, &wildcard, &None].into_iter().find_map(of_name)
+/// What each namespace asks for, by server name. The oldest Ingress must come first, and counts.
+pub(super) fn certificates<'a>(
+    ingresses: impl Iterator<Item = &'a Ingress>,
+    options: &Options,
+) -> BTreeMap<&'a str, Hosts> {
+    let mut all = BTreeMap::<_, Hosts>::new();
+    for ingress in ingresses {
+        let own = &mut all.entry(&*ingress.namespace).or_default().tls;
+        for (name, tls) in Wanted::of(ingress, options, &mut Vec::new()).0 {
+            own.entry(name).or_insert(tls);
+        }
     }
+    all
 }
 
-impl Filling<'_> {
-    fn wanted(&mut self) -> Wanted {
-        let Ingress { paths, tls, default_backend, settings, .. } = self.ingress;
+impl Wanted {
+    fn of(ingress: &Ingress, options: &Options, problems: &mut Vec<String>) -> Self {
+        let Ingress { paths, tls, default_backend, settings, .. } = ingress;
         if settings.is_passthrough {
             let passed = |path: &IngressPath| Tls::Passed((!settings.is_closed).then(|| path.backend.clone()));
-            return Wanted(paths.iter().map(|path| (path.host.clone(), passed(path))).collect());
+            return Self(paths.iter().map(|path| (path.host.clone(), passed(path))).collect());
         }
         let mut wanted = Vec::new();
         for tls in tls {
-            let Some(secret) = tls.secret.clone().or_else(|| self.options.default_secret()) else {
+            let Some(secret) = tls.secret.clone().or_else(|| options.default_secret()) else {
                 let problem =
                     "an element of spec.tls has no effect: it has no secretName, and there is no default Secret";
-                self.problems.push(problem.to_owned());
+                problems.push(problem.to_owned());
                 continue;
             };
             let mut names: Vec<_> = tls.hosts.iter().cloned().map(Some).collect();
@@ -74,9 +81,17 @@ impl Filling<'_> {
             }
             wanted.extend(names.into_iter().map(|name| (name, Tls::Terminated(secret.clone()))));
         }
-        Wanted(wanted)
+        Self(wanted)
     }
 
+    fn certificate_of(&self, host: &Option<String>) -> Option<&Tls> {
+        let wildcard = host.as_deref().and_then(wildcard_of);
+        let of_name = |name: &Option<String>| self.0.iter().find(|(its, _)| its == name).map(|(_, tls)| tls);
+        [host, &wildcard, &None].into_iter().find_map(of_name)
+    }
+}
+
+impl Filling<'_> {
     fn add_server_names(&mut self, wanted: &Wanted) {
         for (host, tls) in &wanted.0 {
             let is_of_other = self.listener.owners.get(host).is_some_and(|owner| *owner != self.ingress.namespace);

@@ -72,24 +72,14 @@ impl Hosts {
         name.starts_with('*') && self.paths.keys().flatten().chain(by_default).any(needs)
     }
 
-    /// The certificate of this namespace that is nearest to the name.
-    pub(super) fn own_certificate(&self, host: &str, namespace: &str) -> Option<&Tls> {
-        let mut all = self.tls_entries(host).map(|(_, tls)| tls);
-        all.find(|tls| matches!(tls, Tls::Terminated(secret) if *secret.namespace == *namespace))
-    }
-
+    /// For Envoy the star is any number of labels.
     fn tls_entry(&self, host: &str) -> Option<(&Option<String>, &Tls)> {
-        self.tls_entries(host).next()
-    }
-
-    /// From the narrowest. For Envoy the star is any number of labels.
-    fn tls_entries(&self, host: &str) -> impl Iterator<Item = (&Option<String>, &Tls)> {
         let wildcards = host.match_indices('.').map(|(dot, _)| Some(format!("*{}", &host[dot..])));
         [Some(host.to_owned())]
             .into_iter()
             .chain(wildcards)
             .chain([None])
-            .filter_map(|name| self.tls.get_key_value(&name))
+            .find_map(|name| self.tls.get_key_value(&name))
     }
 
     pub(super) fn listener(&self) -> Listener {

@@ -87,12 +87,20 @@ impl<'a> Owners<'a> {
         Holders { hosts, ..Holders::default() }
     }
 
-    /// Keeps another namespace's wildcard from coming between a host and a wider certificate of its owner.
-    pub(super) fn keep_own_certificates(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
+    /// Gives a host whose own Ingress has no certificate for it the nearest of its namespace, whatever others name.
+    pub(super) fn keep_own_certificates(
+        &self,
+        listener: &mut Hosts,
+        certificates: &BTreeMap<&str, Hosts>,
+        has_room: impl Fn(&Ingress) -> bool,
+    ) {
         for (host, owner) in self.0.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
-            let own = listener.own_certificate(host, &owner.namespace);
-            if let Some(own) = own.filter(|own| listener.tls_for(host) != Some(*own)).cloned() {
-                listener.tls.entry(Some((*host).to_owned())).or_insert(own);
+            let (name, present) = (Some((*host).to_owned()), listener.tls_for(host));
+            let is_settled =
+                listener.owners.contains_key(&name) || matches!(listener.tls.get(&name), Some(Tls::Passed(_)));
+            let own = certificates.get(&*owner.namespace).and_then(|own| own.tls_for(host));
+            if let Some(own @ Tls::Terminated(_)) = own.filter(|own| !is_settled && present != Some(*own)) {
+                listener.tls.insert(name, own.clone());
             }
         }
     }
@@ -177,6 +185,14 @@ pub(super) fn problem(host: &str, owner: &Ingress, is_enforced: bool) -> String 
 pub(super) fn without(ingress: &Ingress, is_taken: impl Fn(&str) -> bool) -> Ingress {
     let mut rest = ingress.clone();
     rest.paths.retain(|path| !path.host.as_deref().is_some_and(&is_taken));
+    // Another namespace's rule for a wildcard takes no certificate from the hosts within it.
+    let kept = served_by(ingress).into_iter().filter(|host| !is_taken(host));
+    for (host, wildcard) in kept.filter_map(|host| Some((host, wildcard_of(host).filter(|it| is_taken(it))?))) {
+        let has_own = certified_by(ingress).any(|certified| certified == host);
+        if let Some(tls) = rest.tls.iter_mut().find(|tls| !has_own && tls.hosts.contains(&wildcard)) {
+            tls.hosts.push(host.to_owned());
+        }
+    }
     // An element without hosts would be for all.
     rest.tls.retain(|tls| tls.hosts.is_empty() || !tls.hosts.iter().all(|host| is_taken(host)));
     rest.tls.iter_mut().for_each(|tls| tls.hosts.retain(|host| !is_taken(host)));

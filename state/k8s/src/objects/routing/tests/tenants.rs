@@ -354,3 +354,25 @@ fn a_long_closed_path_makes_no_expression_that_envoy_refuses() {
     let pattern = routes.iter().find_map(|route| route["match"]["safe_regex"]["regex"].as_str()).unwrap();
     assert!(pattern.parse::<model::HttpPattern>().unwrap().fits_envoy());
 }
+
+#[test]
+fn a_host_has_the_wildcard_certificate_of_its_namespace_though_an_older_one_names_the_same() {
+    for certified in ["*.apps.test", "api.apps.test"] {
+        let own = [of("b", "www.apps.test", Some("*.apps.test")), of("b", "api.apps.test", None)];
+        let made = plan(&[&[of("a", "a.test", Some(certified))][..], &own].concat(), &shared());
+        assert!(chain(&made, "api.apps.test").is_some_and(|chain| chain.contains("b/cert")), "beside {certified}");
+    }
+}
+
+#[test]
+fn a_rule_for_a_wildcard_takes_no_certificate_at_the_next_plan() {
+    let objects =
+        [at(of("a", "www.apps.test", Some("*.apps.test")), "Prefix", "/"), of("b", "*.apps.test", Some("*.apps.test"))];
+    let mut made = gateway::Plan::default();
+    made.holders = Some(gateway::Holders::default());
+    for _ in 0..3 {
+        made = plan_after(made, &objects, &shared());
+        assert!(chain(&made, "www.apps.test").is_some_and(|chain| chain.contains("a/cert")));
+        assert_eq!(answer(&made.objects[0], "www.apps.test", "/"), "null", "it is not redirected");
+    }
+}
