@@ -385,17 +385,20 @@ impl<F: Family> Headers<F> {
                 (last.to_ne_bytes()[1], words * 4, u16::from_be(fragment) & 0x1fff != 0)
             }
         };
-        let ports = if is_later_fragment { None } else { skb.load::<[u16; 2]>(l3() + l4) };
-        let is_fragment = if F::V6 { l4 == 48 } else { u16::from_be(fragment) & 0x3fff != 0 };
-        let opens =
-            proto == TCP && skb.load_far::<u8>(l3() + l4 + 13).is_none_or(|flags| flags & ACK == 0 && flags & SYN != 0);
+        // Not in an `Option`: the compiler would split one that is `None` out of any register, which the verifier may refuse.
+        let mut ports = 0_u32;
+        let mut flags = u32::from_ne_bytes([0, SYN, 0, 0]);
+        if !is_later_fragment && skb.load_words(l3() + l4, &mut ports) && proto == TCP {
+            skb.load_words(l3() + l4 + 12, &mut flags);
+        }
+        let [a, b, c, d] = ports.to_ne_bytes();
         Some(Self {
             source,
             destination,
             proto,
-            ports: ports.unwrap_or_default(),
-            opens,
-            is_fragment,
+            ports: [u16::from_ne_bytes([a, b]), u16::from_ne_bytes([c, d])],
+            opens: flags.to_ne_bytes()[1] & (SYN | ACK) == SYN,
+            is_fragment: if F::V6 { l4 == 48 } else { u16::from_be(fragment) & 0x3fff != 0 },
             is_later_fragment,
         })
     }
