@@ -1,12 +1,14 @@
 //! A rule for HTTP requests, and the requests that it matches.
 
 mod portable;
+mod re2;
 
 use std::{fmt, str::FromStr};
 
 use regex::{Regex, RegexBuilder};
 use regex_syntax::hir::{Class, Hir, HirKind};
 
+use self::re2::translate;
 use crate::{HttpRequest, SecretName};
 
 /// The most memory that a compiled expression may take.
@@ -173,43 +175,6 @@ fn compile(text: &str, max_bytes: usize) -> Result<Regex, regex::Error> {
     RegexBuilder::new(text).size_limit(max_bytes).build()
 }
 
-/// Writes out what RE2 reads differently from the crate `regex`: a brace that starts no repetition is a letter, as in
-/// `/users/{id}`, `\Q...\E` quotes, and `\w` is ASCII.
-fn translate(mut text: &str) -> String {
-    let mut translated = String::new();
-    while let Some(first) = text.chars().next() {
-        let mut rest = &text[first.len_utf8()..];
-        match (first, rest.chars().next()) {
-            ('\\', Some('Q')) => {
-                let quoted;
-                (quoted, rest) = rest[1..].split_once("\\E").unwrap_or((&rest[1..], ""));
-                translated.push_str(&regex::escape(quoted));
-            }
-            ('\\', Some('w')) => {
-                translated.push_str("[[:word:]]");
-                rest = &rest[1..];
-            }
-            ('\\', Some(second)) => {
-                let has_braces = "pPx".contains(second) && rest[1..].starts_with('{');
-                let end = rest.find('}').filter(|_| has_braces).map_or(second.len_utf8(), |brace| brace + 1);
-                translated.push_str(&text[..=end]);
-                rest = &rest[end..];
-            }
-            ('{', _) if !starts_with_count(rest) => translated.push_str("\\{"),
-            _ => translated.push(first),
-        }
-        text = rest;
-    }
-    translated
-}
-
-/// Whether the text begins with `3}`, `3,}` or `3,5}`.
-fn starts_with_count(text: &str) -> bool {
-    let is_digit = |c: char| c.is_ascii_digit();
-    let rest = text.trim_start_matches(is_digit);
-    rest.len() < text.len() && rest.strip_prefix(',').unwrap_or(rest).trim_start_matches(is_digit).starts_with('}')
-}
-
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
@@ -232,7 +197,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn no_pattern_panics(text in r"[\\QEpxw{},1aä(]{0,12}") {
+        fn no_pattern_panics(text in r"[\\QEpxw{},01aä(\[\]^:-]{0,12}") {
             if let Ok(pattern) = text.parse::<HttpPattern>() {
                 pattern.matches("a");
             }
@@ -245,5 +210,23 @@ mod tests {
         let fits = |text: String| text.parse::<HttpPattern>().unwrap().fits_envoy();
         assert!(fits("/[^/]{1,255}".repeat(20)) && fits("((((a)))){0,1000}".repeat(8)));
         assert!(!fits("((((a)))){0,1000}".repeat(14)));
+    }
+
+    #[test]
+    fn counts_and_classes_are_read_as_re2_reads_them() {
+        let pattern = |text: &str| text.parse::<HttpPattern>().unwrap();
+        for (text, matched, other) in [
+            ("a{01}", "a{01}", "a"),
+            ("a{1,02}", "a{1,02}", "a"),
+            ("[[a]b]", "[b]", "b"),
+            ("[a&&b]", "&", "c"),
+            ("[+--]", ",", "."),
+            (r"[^]\w-.[:space:]]", "/", "-"),
+            (r"[\x41-\x43]", "B", "D"),
+        ] {
+            assert!(pattern(text).matches(matched) && !pattern(text).matches(other), "{text}");
+        }
+        assert!(pattern(&format!("(a{{{}1}}){{1000}}", "0".repeat(200))).size() > 200_000);
+        assert!(pattern("[[a](abc){1000}]").size() > 3000);
     }
 }

@@ -5,14 +5,16 @@ use regex_syntax::ast::{
     RepetitionKind, RepetitionRange, parse::Parser,
 };
 
+use super::re2::starts_with_count;
+
 /// RE2's limit for the product of nested counts.
 const MAX_REPEATS: u32 = 1000;
 
 pub(super) fn is_portable(text: &str) -> bool {
-    Parser::new().parse(text).is_ok_and(|expression| is_plain(&expression, MAX_REPEATS))
+    Parser::new().parse(text).is_ok_and(|expression| is_plain(text, &expression, MAX_REPEATS))
 }
 
-fn is_plain(expression: &Ast, repeats: u32) -> bool {
+fn is_plain(text: &str, expression: &Ast, repeats: u32) -> bool {
     use AssertionKind::{EndLine, NotWordBoundary, StartLine, WordBoundary};
     match expression {
         Ast::Empty(_) | Ast::Dot(_) | Ast::ClassPerl(_) => true,
@@ -27,7 +29,7 @@ fn is_plain(expression: &Ast, repeats: u32) -> bool {
                 GroupKind::NonCapturing(flags) => are_flags(flags),
                 GroupKind::CaptureName { .. } => false,
             };
-            is_known && is_plain(&group.ast, repeats)
+            is_known && is_plain(text, &group.ast, repeats)
         }
         Ast::Repetition(repetition) => {
             let count = match repetition.op.kind {
@@ -39,10 +41,11 @@ fn is_plain(expression: &Ast, repeats: u32) -> bool {
                 _ => 1,
             };
             let is_repeatable = !matches!(*repetition.ast, Ast::Repetition(_) | Ast::Flags(_) | Ast::Empty(_));
-            is_repeatable && count <= repeats && is_plain(&repetition.ast, repeats / count.max(1))
+            let is_count = text[repetition.op.span.start.offset..].strip_prefix('{').is_none_or(starts_with_count);
+            is_repeatable && is_count && count <= repeats && is_plain(text, &repetition.ast, repeats / count.max(1))
         }
-        Ast::Alternation(all) => all.asts.iter().all(|one| is_plain(one, repeats)),
-        Ast::Concat(all) => all.asts.iter().all(|one| is_plain(one, repeats)),
+        Ast::Alternation(all) => all.asts.iter().all(|one| is_plain(text, one, repeats)),
+        Ast::Concat(all) => all.asts.iter().all(|one| is_plain(text, one, repeats)),
     }
 }
 
@@ -81,6 +84,13 @@ mod tests {
         for text in
             ["a**", "a{1001}", "(a{10}){101}", "(?x)a", r"\p{Age=1.1}", "[a--b]", "[--!]", r"\u0041", r"\<", "(?<a>b)"]
         {
+            assert!(!is_portable(text), "{text}");
+        }
+    }
+
+    #[test]
+    fn a_count_that_re2_reads_as_text_is_not_portable() {
+        for text in ["a{01}", "a{1,02}", "a{ 1}", "a{1, 2}"] {
             assert!(!is_portable(text), "{text}");
         }
     }
