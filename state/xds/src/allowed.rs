@@ -5,14 +5,12 @@ use std::sync::LazyLock;
 
 use serde_json::Value;
 
-use crate::{Fields, Invalid, demands, walk};
+use crate::{Fields, Invalid, demands, formats, walk};
 
 /// Each mutation sees what the last has written, so one that reads a header twice doubles it.
 const MAX_READS_IN_MUTATIONS: usize = 8;
 /// Envoy repeats names in each of their statistics.
 const MAX_NAME: usize = 256;
-/// They tell of the node, and each expression takes a kilobyte.
-const CLOSED_COMMANDS: [&str; 3] = ["%CEL(", "%TYPED_CEL(", "%HOSTNAME"];
 
 #[derive(Debug, Clone, Copy)]
 enum Bound {
@@ -71,22 +69,16 @@ fn check_texts(message: &str, fields: &Fields) -> Result<(), String> {
     if let Some(field) = ["name", "stat_prefix"].into_iter().find(is_long) {
         return Err(format!("{field} may have at most {MAX_NAME} letters"));
     }
-    let formats = fields.values().filter(|_| ["HeaderValue", "SubstitutionFormatString"].contains(&message));
-    let used = |text: String| CLOSED_COMMANDS.into_iter().find(|command| text.contains(command));
-    match formats.map(Value::to_string).find_map(used) {
-        Some(command) => Err(format!("the command {command} is allowed only in a CiliumClusterwideEnvoyConfig")),
+    match formats::closed_command(message, fields) {
+        Some(command) => Err(format!("the command %{command}% is allowed only in a CiliumClusterwideEnvoyConfig")),
         None => Ok(()),
     }
 }
 
 /// Any command with an argument counts.
 fn count_commands_that_read(value: &Value) -> usize {
-    match value {
-        Value::String(text) => text.split('%').skip(1).filter(|part| part.contains('(')).count(),
-        Value::Array(items) => items.iter().map(count_commands_that_read).sum(),
-        Value::Object(fields) => fields.values().map(count_commands_that_read).sum(),
-        _ => 0,
-    }
+    let parts = formats::texts_in(value).into_iter().flat_map(|text| text.split('%').skip(1));
+    parts.filter(|part| part.contains('(')).count()
 }
 
 fn check_fields(message: &str, fields: &Fields) -> Result<(), String> {
@@ -162,6 +154,13 @@ mod tests {
         };
         assert_eq!(refusal("a", "%REQ(y)%"), "");
         assert!(refusal(&"a".repeat(257), "").contains("256 letters"));
-        assert!(refusal("a", "%CEL(xds.node.id)%").contains("%CEL(") && refusal("a", "%HOSTNAME%").contains("%HOST"));
+        for (format, command) in [
+            ("%CEL(xds.node.id)%", "%CEL%"),
+            ("%HOSTNAME%", "%HOSTNAME%"),
+            (r#"%COALESCE({"operators":["HOSTNAME"]})%"#, "%COALESCE%"),
+            ("%OF_A_LATER_ENVOY%", "%OF_A_LATER_ENVOY%"),
+        ] {
+            assert!(refusal("a", format).contains(command), "{format}");
+        }
     }
 }

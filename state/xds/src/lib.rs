@@ -6,6 +6,7 @@
 mod allowed;
 mod check;
 mod demands;
+mod formats;
 mod kind;
 mod memory;
 mod rights;
@@ -13,10 +14,10 @@ mod walk;
 
 pub use allowed::check_allowed;
 pub use check::{Checked, DETOUR, backends_of, check, host_port, secret_of};
+pub use formats::may_read_environment;
 pub use kind::{Kind, encode, typed};
 pub use memory::{
     MAX_CHAIN_BYTES, PER_BACKEND, PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, PER_LISTENER, memory_of,
     memory_of_cluster, memory_of_detours, memory_of_tls,
 };
-pub use rights::READS_ENVIRONMENT;
 pub use walk::{Fields, Invalid, cluster_field, walk};

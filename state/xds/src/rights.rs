@@ -4,7 +4,7 @@
 
 use serde_json::Value;
 
-use crate::Fields;
+use crate::{Fields, formats};
 
 /// By message. The agent sets these fields, or does not serve what they ask for.
 const NEVER: [(&str, &[&str]); 10] = [
@@ -53,9 +53,6 @@ const CLUSTERWIDE_PACKAGES: [&str; 8] = [
 /// SO_KEEPALIVE, and TCP's idle time, interval and count for it, each with its level. Another, SO_MARK, says who has sent a packet.
 const KEEPALIVE: [(i64, i64); 4] = [(1, 9), (6, 4), (6, 5), (6, 6)];
 
-/// In a format, it would show a variable of Envoy's process.
-pub const READS_ENVIRONMENT: &str = "%ENVIRONMENT";
-
 const ADVICE: &str = "is allowed only in a CiliumClusterwideEnvoyConfig";
 
 pub(crate) fn check(message: &str, package: &str, fields: &Fields, is_clusterwide: bool) -> Result<(), String> {
@@ -95,10 +92,10 @@ pub(crate) fn check(message: &str, package: &str, fields: &Fields, is_clusterwid
 
 /// Checks all resources of an object of a namespace together.
 pub(crate) fn check_text(resources: &[Value]) -> Result<(), String> {
-    let text: String = resources.iter().map(Value::to_string).collect();
-    if text.contains(READS_ENVIRONMENT) {
-        return Err(format!("%ENVIRONMENT% {ADVICE}"));
+    if resources.iter().flat_map(formats::texts_in).any(formats::may_read_environment) {
+        return Err(format!("%ENVIRONMENT%, or a command with escapes that could hide it, {ADVICE}"));
     }
+    let text: String = resources.iter().map(Value::to_string).collect();
     // The client would choose the destination, also on the node's loopback device.
     if text.contains("ORIGINAL_DST") && text.contains("filters.listener.proxy_protocol") {
         return Err(format!("the PROXY protocol beside a cluster of the type ORIGINAL_DST {ADVICE}"));

@@ -146,7 +146,7 @@ fn check(Parameters { service, telemetry, envoy, .. }: &Parameters) -> Result<()
         let at = format!("telemetry.accessLogs[{index}]");
         one_of(&format!("{at}.format"), Some(&log.format), &["JSON", "Text"])?;
         log.targets.iter().try_for_each(|target| one_of(&format!("{at}.targets"), Some(target), &["HTTP", "TCP"]))?;
-        if format(log).to_string().contains(xds::READS_ENVIRONMENT) {
+        if log.json.values().chain([&log.text]).any(|text| xds::may_read_environment(text)) {
             return Err(format!("spec.{at}: %ENVIRONMENT% is not allowed: remove it"));
         }
     }

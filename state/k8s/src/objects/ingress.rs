@@ -127,7 +127,7 @@ fn path(given: &v1::HTTPIngressPath, at: &str, remarks: &mut Vec<Remark>) -> Res
     let is_path =
         text.starts_with('/') && !text.contains(|it: char| it.is_control() || it.is_whitespace() || "?#".contains(it));
     match given.path_type.as_str() {
-        _ if text.contains(xds::READS_ENVIRONMENT) => Err(Refused::at(at, "it is a command for Envoy: write % as %25")),
+        _ if xds::may_read_environment(text) => Err(Refused::at(at, "it is a command for Envoy: write % as %25")),
         "ImplementationSpecific" if text.is_empty() => Ok(PathMatch::Prefix(String::new())),
         "ImplementationSpecific" => {
             if text == "/" {
