@@ -94,8 +94,15 @@ impl<'a> Owners<'a> {
         certificates: &BTreeMap<&str, Hosts>,
         has_room: impl Fn(&Ingress) -> bool,
     ) {
-        for (host, owner) in self.0.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
-            let (name, present) = (Some((*host).to_owned()), listener.tls_for(host));
+        // A rule for a wildcard also serves the hosts for which others only name a certificate.
+        let of_strangers = listener.tls.iter().filter_map(|(host, tls)| {
+            let (Some(host), Tls::Terminated(secret)) = (host, tls) else { return None };
+            self.owner_of(host).filter(|owner| !admits(owner, &secret.namespace)).map(|owner| (host.clone(), owner))
+        });
+        let served = self.0.iter().map(|(host, owner)| ((*host).to_owned(), *owner));
+        let hosts: BTreeMap<_, _> = of_strangers.chain(served).collect();
+        for (host, owner) in hosts.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
+            let (name, present) = (Some(host.clone()), listener.tls_for(host));
             let is_settled =
                 listener.owners.contains_key(&name) || matches!(listener.tls.get(&name), Some(Tls::Passed(_)));
             let own = certificates.get(&*owner.namespace).and_then(|own| own.tls_for(host));

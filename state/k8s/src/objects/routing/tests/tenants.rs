@@ -376,3 +376,9 @@ fn a_rule_for_a_wildcard_takes_no_certificate_at_the_next_plan() {
         assert_eq!(answer(&made.objects[0], "www.apps.test", "/"), "null", "it is not redirected");
     }
 }
+
+#[test]
+fn a_rule_for_a_wildcard_has_its_certificate_though_an_older_ingress_names_one_for_a_host_within() {
+    let made = plan(&[of("a", "a.test", Some("x.apps.test")), of("b", "*.apps.test", Some("*.apps.test"))], &shared());
+    assert!(chain(&made, "x.apps.test").is_some_and(|chain| chain.contains("b/cert")), "{}", made.objects[0]);
+}
