@@ -145,7 +145,7 @@ impl Hosts {
 /// For a wildcard. To Envoy the star is any number of labels.
 fn with_one_label(host: &str) -> Option<Condition> {
     let domain = host.strip_prefix("*.")?.replace('.', "[.]");
-    let pattern = format!("(?i)[^.]+[.]{domain}[.]?(:[0-9]+)?").parse().ok()?;
+    let pattern = format!("(?i)[^.]+[.]{domain}[.]?(:[0-9]*)?").parse().ok()?;
     Some(Condition { name: ":authority".into(), value: Comparison::Expression(pattern) })
 }
 

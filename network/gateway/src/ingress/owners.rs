@@ -87,7 +87,8 @@ impl<'a> Owners<'a> {
         Holders { hosts, ..Holders::default() }
     }
 
-    /// Gives a host whose own Ingress has no certificate for it the nearest of its namespace, whatever others name.
+    /// Gives a host whose own Ingress has no certificate for it the nearest of its namespace, whatever others name. With a
+    /// filter chain of its own, no other namespace's change ends its connections.
     pub(super) fn keep_own_certificates(
         &self,
         listener: &mut Hosts,
@@ -102,11 +103,11 @@ impl<'a> Owners<'a> {
         let served = self.0.iter().map(|(host, owner)| ((*host).to_owned(), *owner));
         let hosts: BTreeMap<_, _> = of_strangers.chain(served).collect();
         for (host, owner) in hosts.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
-            let (name, present) = (Some(host.clone()), listener.tls_for(host));
+            let name = Some(host.clone());
             let is_settled =
                 listener.owners.contains_key(&name) || matches!(listener.tls.get(&name), Some(Tls::Passed(_)));
             let own = certificates.get(&*owner.namespace).and_then(|own| own.tls_for(host));
-            if let Some(own @ Tls::Terminated(_)) = own.filter(|own| !is_settled && present != Some(*own)) {
+            if let Some(own @ Tls::Terminated(_)) = own.filter(|_| !is_settled) {
                 listener.tls.insert(name, own.clone());
             }
         }

@@ -382,3 +382,22 @@ fn a_rule_for_a_wildcard_has_its_certificate_though_an_older_ingress_names_one_f
     let made = plan(&[of("a", "a.test", Some("x.apps.test")), of("b", "*.apps.test", Some("*.apps.test"))], &shared());
     assert!(chain(&made, "x.apps.test").is_some_and(|chain| chain.contains("b/cert")), "{}", made.objects[0]);
 }
+
+/// Envoy ends the connections of a chain that goes.
+#[test]
+fn a_host_has_the_same_chain_with_and_without_another_namespace() {
+    let own = [of("b", "www.apps.test", Some("*.apps.test")), of("b", "api.apps.test", None)];
+    let beside = [&[of("a", "a.apps.test", Some("*.apps.test"))][..], &own].concat();
+    for host in ["www.apps.test", "api.apps.test"] {
+        let [alone, beside] = [&own[..], &beside].map(|all| chain(&plan(all, &shared()), host));
+        assert!(alone.is_some() && alone == beside, "{host}");
+    }
+}
+
+#[test]
+fn an_empty_port_takes_no_host_from_a_wildcard() {
+    let mut for_all = at(of("b", "all", None), "Prefix", "/");
+    for_all["spec"]["rules"][0]["host"].take();
+    let made = plan(&[at(of("a", "*.apps.test", None), "Prefix", "/"), for_all], &shared());
+    assert!(answer(&made.objects[0], "x.apps.test:", "/").starts_with("a:"));
+}
