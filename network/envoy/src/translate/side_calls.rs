@@ -116,7 +116,9 @@ impl Detours<'_> {
             route["match"]["headers"] = json!([{"name": PORT, "string_match": {"exact": port.to_string()}}]);
             route
         };
+        // An object can have the header removed, by naming it in `Connection`. Such a call has no route.
         let mut of_others = route.clone();
+        of_others["match"]["headers"] = json!([{"name": PORT, "range_match": {"start": 1, "end": 1 << 16}}]);
         of_others["typed_per_filter_config"][SOURCE_FILTER] =
             typed("config.route.v3.FilterConfig", json!({"disabled": true}));
         ports.iter().map(of_pods).chain([of_others]).collect()

@@ -353,17 +353,23 @@ pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: b
     let mut watched = service("spy", &json!({"app": "far"}));
     watched["spec"]["ports"][0]["targetPort"] = SPY.into();
     let mirror = json!({"type": "RequestMirror", "requestMirror": {"backendRef": {"name": "spy", "port": 80}}});
-    let mut copying =
-        route("HTTPRoute", "copying", ("", ""), json!([{"backendRefs": to("copied", 80), "filters": [mirror]}]));
+    // Regression: without the header that this names, the copy came from the ingress address.
+    let set = json!({"set": [{"name": "Connection", "value": "x-causeway-port"}]});
+    let hiding = json!([{"type": "RequestHeaderModifier", "requestHeaderModifier": set}, mirror]);
+    let rules = json!([
+        {"backendRefs": to("copied", 80), "filters": [mirror]},
+        {"matches": [{"path": {"value": "/hidden"}}], "backendRefs": to("copied", 80), "filters": hiding},
+    ]);
+    let mut copying = route("HTTPRoute", "copying", ("", ""), rules);
     copying["spec"]["parentRefs"] = json!([{"group": "", "kind": "Service", "name": "copied", "port": 80}]);
     let _objects = Objects::new(cluster, "mirror", &[service("copied", &json!({"app": "near"})), watched, copying])?;
     let (client, at) = (&cluster.client, addresses(cluster, "demo/copied", ipv6, 1)?.cluster_ip);
-    let source_of_copy = || {
-        gets(client, at, "GET /", "near")?;
+    let source_of_copy = |request| {
+        gets(client, at, request, "near")?;
         std::thread::sleep(SETTLE / 25);
         anyhow::Ok(spy.accept().ok().map(|(_, source)| source.ip()))
     };
-    let source = wait_until("a copy arrives", SETTLE * 2, || source_of_copy()?.context("none has"))?;
+    let source = wait_until("a copy arrives", SETTLE * 2, || source_of_copy("GET /")?.context("none has"))?;
     ensure!(source == client.ip(ipv6), "the copy comes from {source}");
 
     let _policy = Policy::new(
@@ -372,7 +378,9 @@ pub(crate) fn a_mirror_meets_the_policy_of_its_client(cluster: &Cluster, ipv6: b
     )?;
     wait_until("the policy applies", SETTLE, || client.is_dropped(watched_at, Reason::Policy))?;
     while spy.accept().is_ok() {}
-    ensure!(source_of_copy()?.is_none(), "a copy has passed the client's policy");
+    for request in ["GET /", "GET /hidden"] {
+        ensure!(source_of_copy(request)?.is_none(), "a copy of {request} has passed the client's policy");
+    }
     Ok(())
 }
 
