@@ -48,7 +48,7 @@ pub struct PolicyEntry {
     pub precedence: u32,
     /// The port of a listener of Envoy in network order, [`Self::DNS_PROXY`], or 0 for none.
     pub proxy_port: u16,
-    /// Bit 0: deny. Bits 3..8: length of the L4 prefix, 0..=24.
+    /// Bit 0: deny. Bit 1: [`Self::JUDGES_EGRESS`]. Bits 3..8: length of the L4 prefix, 0..=24.
     pub flags: u8,
     /// 0 if no rule speaks of authentication. Bits 0..2: its mode. Bits 2..7: length of the L4 prefix of that rule.
     pub auth: u8,
@@ -58,6 +58,8 @@ layout!(PolicyEntry, 12, 4);
 
 impl PolicyEntry {
     pub const DENY: u8 = 1;
+    /// The listener applies the pod's rules for HTTP or TLS, and is none that a rule names.
+    pub const JUDGES_EGRESS: u8 = 2;
     pub const AUTH_DISABLED: u8 = 1;
     pub const AUTH_REQUIRED: u8 = 2;
     pub const AUTH_ALWAYS_FAILS: u8 = 3;

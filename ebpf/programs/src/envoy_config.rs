@@ -138,12 +138,17 @@ fn judge_upstream<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> u32 {
     }
     Fault::into_result(match policy::judge(skb, &trace, packet, packet.dport) {
         Ok(0) => Ok(()),
-        // It would go round in circles.
-        Ok(_) if skb.mark() == Mark::UPSTREAM_OF_RULE.0 => Ok(()),
+        Ok(_) if would_circle(skb, &trace, packet.dport) => Ok(()),
         Ok(listener) if skb.frame() => Err(Fault::to_proxy(listener, false)),
         Ok(_) => Err(fault!(WRITE_ERROR)),
         Err(fault) => return report(skb, &trace, fault),
     })
+}
+
+/// Whether a listener that a rule names sends to a port for which a rule names one, too.
+#[inline(always)]
+fn would_circle(skb: Skb, trace: &TraceContext, port: u16) -> bool {
+    skb.mark() == Mark::UPSTREAM_OF_RULE.0 && !policy::judges_egress(trace.src_identity, trace.dst_identity, port)
 }
 
 #[inline(always)]

@@ -101,6 +101,12 @@ pub fn redirects(set: u32, remote: u32, egress: bool, proto: u8, port: u16) -> b
     policy_rank(set, remote, u32::from(egress), u32::from(proto), u32::from(port)) as u16 != 0
 }
 
+/// Whether the set's connections to this port of `remote` go to a listener for its rules, and not to one that a rule names.
+#[inline(always)]
+pub fn judges_egress(set: u32, remote: u32, port: u16) -> bool {
+    policy_rank(set, remote, 1, u32::from(TCP), u32::from(port)) & JUDGES_EGRESS != 0
+}
+
 #[inline(always)]
 pub fn has_set(set: u32) -> bool {
     !rows_of(set).is_null()
@@ -160,10 +166,11 @@ fn row_of(rank: u64) -> u8 {
     auth | ((rank >> PREFIX_SHIFT) as u8 & 0x1f) | if rank & IS_EXACT != 0 { 0 } else { ANY }
 }
 
-/// A rank is a row's precedence, then the five bits of its L4 prefix, then the four bits below, then its `proxy_port`.
-const PREFIX_SHIFT: u32 = 20;
-const IS_EXACT: u64 = 8 << 16;
-const IS_AGGREGATE: u64 = 4 << 16;
+/// A rank is a row's precedence, then the five bits of its L4 prefix, then the five bits below, then its `proxy_port`.
+const PREFIX_SHIFT: u32 = 21;
+const IS_EXACT: u64 = 16 << 16;
+const IS_AGGREGATE: u64 = 8 << 16;
+const JUDGES_EGRESS: u64 = 4 << 16;
 const IS_DENY: u64 = 2 << 16;
 const IS_ROW: u64 = 1 << 16;
 /// Added to the highest rank, if that allows.
@@ -214,6 +221,7 @@ fn rank(rows: *mut c_void, key: &PolicyLpmKey, lookup: u64, auth: &mut u8) -> u6
         | u64::from(row.l4_prefix()) << PREFIX_SHIFT
         | lookup
         | u64::from(row.is_deny()) * IS_DENY
+        | u64::from(row.flags & PolicyEntry::JUDGES_EGRESS != 0) * JUDGES_EGRESS
         | IS_ROW
         | u64::from(row.proxy_port)
 }

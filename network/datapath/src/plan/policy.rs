@@ -29,7 +29,11 @@ fn key(key: &PolicyKey) -> Vec<u8> {
 }
 
 fn value(row: &PolicyMapRow) -> Vec<u8> {
-    let flags = PolicyEntry::flags(row.verdict == PolicyVerdict::Deny, row.key.port.length());
+    let mut flags = PolicyEntry::flags(row.verdict == PolicyVerdict::Deny, row.key.port.length());
+    let judges = row.proxy.as_ref().is_some_and(|proxy| proxy.rules.iter().all(|rules| rules.listener.is_none()));
+    if judges && row.key.direction == Direction::Egress {
+        flags |= PolicyEntry::JUDGES_EGRESS;
+    }
     let proxy_port = if row.verdict == PolicyVerdict::Dns { PolicyEntry::DNS_PROXY } else { row.proxy_port.to_be() };
     let auth = row.authentication.map_or(0, |(mode, l4_prefix)| {
         l4_prefix << 2
