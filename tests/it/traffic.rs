@@ -174,6 +174,7 @@ fn envoy_serves_ingresses_and_configurations() {
         "--enable-ipv4-masquerade",
         "--enable-ipv6-masquerade",
         "--enable-hubble",
+        "--proxy-prometheus-port=9964",
         OWN_CGROUP,
     ];
     Steps::on(|| Cluster::start(&[&flags[..], &ingress::FLAGS].concat()))
@@ -197,6 +198,8 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("the host's network", ingress::configs::on_the_hosts_network_warn_of_the_policy_that_they_pass)
         .step("keys for JWT", ingress::configs::wait_for_no_keys)
         .step("a rule's listener", ingress::configs::get_the_connections_of_a_rule)
+        .step("a rule's listener and other peers", ingress::configs::of_a_rule_meet_the_http_rules_for_other_peers)
+        .step("statistics by headers", ingress::configs::name_no_statistics_by_headers)
         .step("a loop", ingress::configs::lead_envoy_not_to_itself)
         .step("a crash", ingress::configs::that_make_envoy_crash_are_withheld)
         .destructive_step("outages", ingress::ways::outlive_agents_and_changes)

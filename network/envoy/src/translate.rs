@@ -7,6 +7,7 @@ mod dot_segments;
 mod joined_headers;
 mod routes;
 mod side_calls;
+mod statistics;
 mod tls;
 
 use std::collections::{BTreeMap, BTreeSet};

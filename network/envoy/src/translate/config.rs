@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use xds::Fields;
 
 use super::side_calls::{self, Detours};
-use super::{SO_MARK, SOL_SOCKET, Translation, chains, clusters, dot_segments, filter};
+use super::{SO_MARK, SOL_SOCKET, Translation, chains, clusters, dot_segments, filter, statistics};
 use crate::access_log;
 use crate::assignment::Assignment;
 use crate::bootstrap::from_agent;
@@ -128,6 +128,9 @@ impl Translation<'_> {
             }
             if instance.keeps_source {
                 self.diverted.extend(side_calls::divert(message, fields));
+            }
+            if self.settings.namespace_limit.is_enforced && !instance.config.name.namespace.is_empty() {
+                statistics::remove_naming_headers(message, fields);
             }
             match message {
                 "Rds" => {

@@ -95,6 +95,43 @@ pub(crate) fn get_the_connections_of_a_rule(cluster: &Cluster) -> Result<()> {
     cluster.explains(client, near.at(false, PORT), "the listener web of CiliumEnvoyConfig demo/named")
 }
 
+/// Regression: whatever such a listener sent passed the client's HTTP rules, also those for other peers.
+pub(crate) fn of_a_rule_meet_the_http_rules_for_other_peers(cluster: &Cluster) -> Result<()> {
+    let to = |app: &str, more: Value| {
+        let mut element = allow_at(PORT, &more);
+        element["toEndpoints"] = json!([{"matchLabels": {"app": app}}]);
+        element
+    };
+    let elements = [
+        to("near", json!({"listener": {"envoyConfig": {"name": "leading"}, "name": "web"}})),
+        to("far", json!({"rules": {"http": [{"path": "/far/open"}]}})),
+    ];
+    let asked = json!({"name": "asked", "type": "ORIGINAL_DST", "lb_policy": "CLUSTER_PROVIDED"});
+    let _file = Objects::new(cluster, "leading", &[config("leading", None, asked)])?;
+    let _policy = Policy::new(cluster, &[spec("app=client", "egress", &elements)])?;
+    for (path, answer) in [("/far/open", "far"), ("/far/closed", "403"), ("/", "near")] {
+        gets(&cluster.client, cluster.near.at(false, PORT), &format!("GET {path}"), answer)?;
+    }
+    Ok(())
+}
+
+/// Regression: each value of that header took 9 KiB of Envoy for good.
+pub(crate) fn name_no_statistics_by_headers(cluster: &Cluster) -> Result<()> {
+    let mut counted = config("counted", Some("counted"), json!({"name": "demo/near:80", "type": "EDS"}));
+    let header = json!({"key": "x-envoy-upstream-alt-stat-name", "value": "by_a_header"});
+    let mutations = json!({"mutations": {"request_mutations": [{"append": {"header": header}}]}});
+    let filter = typed("extensions.filters.http.header_mutation.v3.HeaderMutation", mutations);
+    let manager = &mut counted["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
+    manager["httpFilters"][0] = json!({"name": "mutation", "typed_config": filter});
+    let off = typed("config.route.v3.FilterConfig", json!({"disabled": true}));
+    counted["spec"]["resources"][1]["typed_per_filter_config"] = json!({"causeway.statistics": off});
+    let _file = Objects::new(cluster, "counted", &[service("counted", &json!({"app": "far"})), counted])?;
+    gets(&cluster.client, addresses(cluster, "demo/counted", false, 1)?.cluster_ip, "GET /", "near")?;
+    let page = cluster.nodes[0].run("curl -sS --noproxy '*' http://127.0.0.1:9964/metrics")?;
+    ensure!(page.contains("demo/counted") && !page.contains("by_a_header"), "{page}");
+    Ok(())
+}
+
 /// Regression: the call came from the ingress address.
 pub(crate) fn ask_for_authorisation_as_their_client(cluster: &Cluster) -> Result<()> {
     let near = json!({"name": "demo/near:80", "type": "EDS"});
