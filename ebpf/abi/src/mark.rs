@@ -14,7 +14,7 @@ impl Mark {
     pub const PROXY: Self = Self(0x0b00);
     /// Of the sockets with which the listeners of CiliumEnvoyConfigs reach backends. Their source's policy is yet to be applied.
     pub const UPSTREAM: Self = Self(1 << 16 | Self::PROXY.0);
-    /// The same for a listener that a rule names. Its connections are not given to a listener again.
+    /// The same for a listener that a rule names. Its connections are given to no such listener again.
     pub const UPSTREAM_OF_RULE: Self = Self(2 << 16 | Self::PROXY.0);
     /// Of the sockets with which Envoy passes on what it has admitted to a pod: Cilium's "from the ingress proxy".
     pub const ADMITTED: Self = Self(0x0a00);
@@ -50,6 +50,12 @@ impl Mark {
     #[must_use]
     pub const fn is_decrypted(self) -> bool {
         self.0 & Self::MAGIC_MASK == Self::DECRYPTED.0
+    }
+
+    #[inline(always)]
+    #[must_use]
+    pub const fn is_encrypted(self) -> bool {
+        self.0 & Self::MAGIC_MASK == Self::ENCRYPTED.0
     }
 
     /// The port of its listener; below any such port for the other sockets of the proxies.

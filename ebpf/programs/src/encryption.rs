@@ -250,7 +250,11 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     }
     let remote = ipcache::resolve::<F>(&headers.destination);
     let limit = peer_behind(&remote).sent;
-    if is_protected(headers, &headers.source, &remote, limit) {
+    // The first fragment may have been dropped, and the others have most of the text.
+    let is_bare_fragment = headers.is_later_fragment && limit == Protected::ALL && !Mark(skb.mark()).is_encrypted();
+    if is_protected(headers, &headers.source, &remote, limit)
+        || (is_bare_fragment && ipcache::is_of_host::<F>(&headers.source))
+    {
         return DROP;
     }
     // The packet that an error quotes may have come encrypted.
@@ -357,6 +361,18 @@ pub fn is_at_wireguard(skb: Skb) -> bool {
     WIREGUARD.load() != 0 && l3() != ETH && CONFIG.get(ConfigCell::WireguardDevices as u32).is_some_and(has_device)
 }
 
+/// Whether a packet may be one of this node's WireGuard, which knows its peers by their keys and not by their addresses.
+#[inline(always)]
+pub fn is_of_wireguard<F: Family>(packet: &Packet<F>) -> bool {
+    WIREGUARD.load() != 0 && has_wireguard_ports(packet.proto, packet.sport, packet.dport)
+}
+
+#[inline(always)]
+fn has_wireguard_ports(proto: u8, source: u16, destination: u16) -> bool {
+    let port = u16::from_be(destination);
+    proto == UDP && source == destination && (port == WIREGUARD_PORTS[0] || port == WIREGUARD_PORTS[1])
+}
+
 // === impl Headers ===
 
 impl<F: Family> Headers<F> {
@@ -413,13 +429,10 @@ impl<F: Family> Headers<F> {
         if IPSEC.load() != 0 {
             return self.proto == ESP;
         }
-        let port = u16::from_be(self.ports[1]);
-        self.proto == UDP
-            && self.ports[0] == self.ports[1]
-            && (port == WIREGUARD_PORTS[0] || port == WIREGUARD_PORTS[1])
+        has_wireguard_ports(self.proto, self.ports[0], self.ports[1])
     }
 
-    /// Whether nodes need it to set up their encryption. A later fragment may be one of WireGuard, and is useless alone.
+    /// Whether nodes need it to set up their encryption. A later fragment may be one of WireGuard, and the stack takes none alone.
     #[inline(always)]
     fn stays_clear(&self) -> bool {
         self.is_later_fragment || self.is_encrypted() || self.leads_to_keys()

@@ -4,6 +4,7 @@ use crate::{
     clock,
     ct::{self, Hop, Seed, Verdict},
     drop_packet::drop_packet,
+    encryption,
     event::TraceContext,
     family::Family,
     fault::Fault,
@@ -77,11 +78,12 @@ fn identity<F: Parse>(addr: &F::Addr) -> u32 {
     ipcache::resolve::<F>(addr).identity
 }
 
-/// Without neighbour and multicast listener discovery a node has no IPv6, and without the tunnel its pods are cut off.
+/// Without neighbour and multicast listener discovery a node has no IPv6, and without the tunnel or WireGuard its pods are cut off.
 #[inline(always)]
 fn is_essential<F: Family>(packet: &Packet<F>, peer: u32) -> bool {
     (F::V6 && packet.proto == F::ICMP && matches!(packet.icmp_type, 130..=137 | 143))
         || (packet.is_tunnel() && is_remote_node(peer))
+        || encryption::is_of_wireguard(packet)
 }
 
 #[inline(always)]
