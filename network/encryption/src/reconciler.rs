@@ -12,7 +12,7 @@ use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
 use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
 use model::{AddressKind, FloatingAddress, NewDefault, Node, Prefix, Source};
-use netlink::{Address, Netlink};
+use netlink::{Address, LinkLayer, Netlink};
 use statedb::Snapshot;
 use tables::NodeRow;
 
@@ -37,6 +37,8 @@ pub(crate) struct Round<'a> {
     pub(crate) own_floating: &'a [FloatingAddress],
     /// The names of the devices that have the node's internal addresses.
     pub(crate) own_cards: &'a [String],
+    /// The addresses on the node's devices, each with its device.
+    pub(crate) held: &'a [(u32, IpAddr)],
     pub(crate) peers: &'a [Peer],
     pub(crate) store_ports: &'a [u16],
     /// The nodes of all clusters are known.
@@ -60,6 +62,8 @@ pub(crate) struct Reconciler {
     /// The addresses on the node's devices when the kernel was last read, each with its device.
     held: Vec<(u32, IpAddr)>,
     own_cards: Vec<String>,
+    /// One of those that is no card, but a tunnel.
+    own_tunnel: Option<String>,
     floating: Vec<FloatingAddress>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
@@ -89,6 +93,7 @@ impl Reconciler {
             store_ports: StorePorts::default(),
             held: Vec::new(),
             own_cards: Vec::new(),
+            own_tunnel: None,
             floating: Vec::new(),
             beginning: maps.is_beginning()?.then(runtime::now),
             own: Arc::new(config.own.clone()),
@@ -150,6 +155,7 @@ impl Reconciler {
             own: &self.own,
             own_floating: &self.floating,
             own_cards: &self.own_cards,
+            held: &self.held,
             peers: &self.peers,
             store_ports,
             is_complete,
@@ -210,8 +216,9 @@ impl Reconciler {
         usable.retain(|address| !address.is_tentative && !is_of_link(address));
         self.held = usable.iter().map(|address| (card(address.link), address.net.addr())).collect();
         usable.retain(|address| self.own.ips(AddressKind::InternalIp).any(|ip| ip == address.net.addr()));
-        let own_cards = links.into_iter().filter(|link| usable.iter().any(|address| address.link == link.index));
-        self.own_cards = own_cards.map(|link| link.name).collect();
+        let own_cards = links.iter().filter(|link| usable.iter().any(|address| address.link == link.index));
+        self.own_tunnel = own_cards.clone().find(|link| link.layer == LinkLayer::None).map(|link| link.name.clone());
+        self.own_cards = own_cards.map(|link| link.name.clone()).collect();
         Ok(())
     }
 

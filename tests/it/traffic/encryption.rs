@@ -125,6 +125,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("a second subnet", ways::a_second_subnet_keeps_its_source)
         .in_both_families("others' masquerading", ways::masquerading_by_others_gets_a_known_source)
         .step("a clear source port", ways::a_clear_source_port_opens_nothing)
+        .in_both_families("fragments that are dropped", ways::no_fragment_of_a_dropped_datagram_leaves)
         .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
@@ -132,9 +133,12 @@ fn wireguard_covers_native_routing_and_nodes() {
 
 #[test]
 fn wireguard_covers_gateways_with_native_routing() {
-    let more = ["--routing-mode=native", "--auto-direct-node-routes", "--enable-egress-gateway"];
+    let more =
+        ["--routing-mode=native", "--auto-direct-node-routes", "--enable-egress-gateway", "--enable-host-firewall"];
     Steps::on(|| Method::Wireguard.at_the_edge(&more))
         .in_both_families("replies", ways::the_replies_of_a_gateway_are_covered)
+        .step("the host firewall", ways::the_host_firewall_admits_wireguard_from_any_address)
+        .destructive_step("a lost address", ways::ipv4_outlives_the_nodes_address_of_ipv6)
         .run();
 }
 

@@ -50,6 +50,19 @@ impl Reconciler {
         Some(Alarm::notice("encryption/floating-address", text))
     }
 
+    /// A VPN that carries WireGuard would itself be led into WireGuard.
+    fn possible_loop(&self) -> Option<Alarm> {
+        let device = self.own_tunnel.as_ref()?;
+        let mut covered = self.peers.iter().filter(|peer| peer.limits.sent == Protected::ALL);
+        let (peer, address) = covered.find_map(|peer| Some((peer, peer.node.held_external_ips().next()?)))?;
+        let text = format!(
+            "this node's address is on the tunnel {device}. If that sends to {address} of node {}, it runs in a circle through \
+             WireGuard, and nothing arrives: turn --encrypt-node off, or take that ExternalIP out of the Node",
+            peer.name()
+        );
+        Some(Alarm::notice("encryption/loop", text))
+    }
+
     /// The other nodes of the cluster get their ranges from the same pool.
     fn unknown_pool(&self) -> Option<Alarm> {
         let closed = pools::closed(&self.config, &self.own);
@@ -112,6 +125,7 @@ impl Reconciler {
             notices.push(Some(Alarm::notice("encryption/store-ports", text)));
         }
         notices.push(self.uncovered_address());
+        notices.push(self.possible_loop());
         notices.push(self.unknown_pool());
         notices.into_iter().flatten().collect()
     }

@@ -63,8 +63,10 @@ impl Routes {
         let mut steps = self.routes.steps(&routes(config, round, &mut self.sources, devices, main), round.is_complete);
         // The default routes come after the exceptions.
         steps.put.sort_by_key(|((_, destination), _)| destination.prefix_len() == 0);
+        // One that the kernel refuses must not cut off the other nodes, or the other family.
+        let mut refusal = Ok(());
         for ((table, destination), hop) in steps.put {
-            netlink.set_table_route(table, destination, hop)?;
+            refusal = refusal.and(netlink.set_table_route(table, destination, hop));
         }
         for (table, destination) in steps.delete {
             netlink.delete_table_route(table, destination)?;
@@ -74,7 +76,7 @@ impl Routes {
             netlink.set_rules(&PRIORITIES, &rules)?;
             self.rules = Some(rules);
         }
-        Ok(())
+        Ok(refusal?)
     }
 }
 

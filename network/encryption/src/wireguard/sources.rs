@@ -23,17 +23,22 @@ impl Sources {
     /// The address of the node's record, which peers of any release accept.
     pub(super) fn recorded(config: &Config, round: &Round<'_>, destination: IpAddr) -> Option<IpAddr> {
         let routers = round.own.ips(AddressKind::CiliumInternalIp).filter(|_| config.datapath.native_routing);
-        round.own.ips(AddressKind::InternalIp).chain(routers).find(|ip| ip.is_ipv6() == destination.is_ipv6())
+        held_addresses(round).chain(routers).find(|ip| ip.is_ipv6() == destination.is_ipv6())
     }
 
     /// The source that the node has without encryption, if it has published that one. Servers answer from it, and filters expect it.
     pub(super) fn usual(&mut self, round: &Round<'_>, destination: IpAddr) -> Option<IpAddr> {
         let usual = *self.usual.entry(destination).or_insert_with(|| chosen_by_kernel(destination));
         let floating = round.own_floating.iter().map(|address| address.ip);
-        let published = round.own.ips(AddressKind::InternalIp).chain(floating);
+        let published = held_addresses(round).chain(floating);
         let of_family: Vec<IpAddr> = published.filter(|ip| ip.is_ipv6() == destination.is_ipv6()).collect();
         usual.filter(|ip| of_family.contains(ip)).or(of_family.first().copied())
     }
+}
+
+/// Those of the node's record that it still has. The kernel refuses a route with any other source.
+fn held_addresses<'a>(round: &'a Round<'_>) -> impl Iterator<Item = IpAddr> + 'a {
+    round.own.ips(AddressKind::InternalIp).filter(|ip| round.held.iter().any(|(_, held)| held == ip))
 }
 
 /// With the mark of WireGuard's own packets, the lookup passes our tables by.

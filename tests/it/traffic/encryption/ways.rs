@@ -431,3 +431,49 @@ pub(super) fn the_replies_of_a_gateway_are_covered(cluster: &Cluster, ipv6: bool
     ensure!(counted.contains("packets 0 "), "{counted}");
     Ok(())
 }
+
+/// Regression: only the first fragment was dropped.
+pub(super) fn no_fragment_of_a_dropped_datagram_leaves(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let [node, other] = &cluster.nodes;
+    let (from, to) = (node.at(ipv6, 4711), other.at(ipv6, PORT));
+    let socket = packets::raw_socket(node, to)?;
+    socket.bind_device(Some(b"eth0"))?;
+    let (wiretap, before) = (Wiretap::start(&cluster.mesh.plan)?, dropped(&cluster.mesh, "east-1")?);
+    for fragment in packets::ip(from, to, 4711, &packets::udp(from, to, &super::super::peer::pattern(3000)), 1200) {
+        // The sender may be told of the drop.
+        drop(packets::send(&socket, &fragment, to));
+    }
+    node.exchange(to)?;
+    wiretap.stop()?.check_encrypted()?;
+    ensure!(dropped(&cluster.mesh, "east-1")? > before, "no drop is counted");
+    Ok(())
+}
+
+/// Regression: the route with the lost address as its source was refused, and none after it was written.
+pub(super) fn ipv4_outlives_the_nodes_address_of_ipv6(cluster: &mut Cluster) -> Result<()> {
+    let Cluster { client, far, nodes: [node, _], .. } = cluster;
+    node.run(&format!("ip address del {}/64 dev eth0", node.ip(true)))?;
+    node.run("ip -6 route flush table 2054; ip route flush table 2055")?;
+    wait_until("the routes are back", SETTLE * 2, || client.exchange(far.at(false, PORT)).map(drop))
+}
+
+/// Regression: a node whose routes choose another source than its recorded address was cut off.
+pub(super) fn the_host_firewall_admits_wireguard_from_any_address(cluster: &Cluster) -> Result<()> {
+    const KIND: &str = "CiliumClusterwideNetworkPolicy";
+    let Cluster { outside, nodes: [node, _], .. } = cluster;
+    cluster.apply("cilium.io/v2", KIND, &json!({"nodeSelector": {}, "ingress": [{"fromEntities": ["cluster"]}]}))?;
+    wait_until("the policy applies", SETTLE, || outside.is_dropped(node.at(false, PORT), Reason::Policy))?;
+    // It gets a copy of what the node's stack gets.
+    let receiver = UdpSocket::from(node.enter(|| Socket::new(Domain::IPV4, Type::RAW, Some(Protocol::UDP)))?);
+    receiver.set_read_timeout(Some(SETTLE))?;
+    for port in [51870, 51871] {
+        outside.enter(|| UdpSocket::bind(outside.at(false, port)))?.send_to(b"no key", node.at(false, port))?;
+    }
+    let (mut packet, began) = ([0; 24], std::time::Instant::now());
+    while receiver.recv_from(&mut packet).context("nothing arrives")?.1.ip() != outside.ip(false) {
+        ensure!(began.elapsed() < SETTLE, "nothing arrives from outside");
+    }
+    ensure!(packet[22..] == 51871_u16.to_be_bytes(), "another port is open, too");
+    cluster.delete(KIND)?;
+    wait_until("the policy is gone", SETTLE, || outside.connect(node.at(false, PORT)).map(drop))
+}
