@@ -2,11 +2,11 @@
 
 mod portable;
 mod re2;
+mod size;
 
 use std::{fmt, str::FromStr};
 
 use regex::{Regex, RegexBuilder};
-use regex_syntax::hir::{Class, Hir, HirKind};
 
 use self::re2::translate;
 use crate::{HttpRequest, SecretName};
@@ -97,7 +97,7 @@ impl HttpPattern {
 
     /// About how many instructions it compiles to. Nothing is compiled for that.
     pub fn size(&self) -> usize {
-        regex_syntax::parse(&translate(&self.0)).map_or(self.0.len(), |expression| size(&expression))
+        size::estimate(&translate(&self.0)).unwrap_or(self.0.len())
     }
 
     /// Whether Envoy is certain to accept it, if it is not too large.
@@ -107,7 +107,7 @@ impl HttpPattern {
 
     /// Whether a portable one stays within Envoy's limit for one expression, also with a little around it.
     pub fn fits_envoy(&self) -> bool {
-        regex_syntax::parse(&self.0).is_ok_and(|expression| most_instructions(&expression) <= MAX_INSTRUCTIONS)
+        size::most_instructions(&self.0).is_some_and(|count| count <= MAX_INSTRUCTIONS)
     }
 
     /// Whether release 0.2.0 takes it. That compiles each pattern, and refuses the whole policy for one that is too large.
@@ -133,41 +133,6 @@ impl FromStr for HttpPattern {
             }
             _ => Ok(Self(text.to_owned())),
         }
-    }
-}
-
-fn size(expression: &Hir) -> usize {
-    match expression.kind() {
-        HirKind::Empty | HirKind::Look(_) => 1,
-        HirKind::Literal(literal) => literal.0.len(),
-        HirKind::Class(Class::Unicode(class)) => 2 * class.ranges().len(),
-        HirKind::Class(Class::Bytes(class)) => class.ranges().len(),
-        HirKind::Capture(group) => size(&group.sub),
-        HirKind::Repetition(times) => size(&times.sub).saturating_mul(times.max.unwrap_or(times.min).max(1) as usize),
-        HirKind::Concat(parts) | HirKind::Alternation(parts) => parts.iter().map(size).fold(1, usize::saturating_add),
-    }
-}
-
-/// In RE2. Unlike [`size`], it is never too low.
-fn most_instructions(expression: &Hir) -> usize {
-    /// For all sequences of UTF-8.
-    const BEYOND_ASCII: usize = 9;
-    match expression.kind() {
-        HirKind::Empty | HirKind::Look(_) => 1,
-        HirKind::Literal(literal) => literal.0.len(),
-        HirKind::Class(Class::Unicode(class)) => {
-            let of_ascii = class.ranges().iter().filter(|range| range.start().is_ascii()).count();
-            of_ascii + if class.is_ascii() { 0 } else { BEYOND_ASCII }
-        }
-        HirKind::Class(Class::Bytes(class)) => class.ranges().len(),
-        HirKind::Capture(group) => most_instructions(&group.sub).saturating_add(2),
-        HirKind::Repetition(times) => {
-            let copies = times.max.unwrap_or(times.min).max(1) as usize;
-            let branches = times.max.map_or(2, |max| 2 * max.saturating_sub(times.min) as usize);
-            most_instructions(&times.sub).saturating_mul(copies).saturating_add(branches)
-        }
-        HirKind::Concat(parts) => parts.iter().map(most_instructions).fold(0, usize::saturating_add),
-        HirKind::Alternation(parts) => parts.iter().map(most_instructions).fold(parts.len(), usize::saturating_add),
     }
 }
 
@@ -228,5 +193,13 @@ mod tests {
         }
         assert!(pattern(&format!("(a{{{}1}}){{1000}}", "0".repeat(200))).size() > 200_000);
         assert!(pattern("[[a](abc){1000}]").size() > 3000);
+    }
+
+    #[test]
+    fn what_matches_nothing_has_the_size_that_envoy_has_counted() {
+        for (text, counted) in [("(((()))){1000}", 8004), (r"(?:\b*){1000}", 5004)] {
+            assert!(text.parse::<HttpPattern>().unwrap().size() >= counted / 2, "{text}");
+            assert!(size::most_instructions(text) >= Some(counted), "{text}");
+        }
     }
 }
