@@ -69,10 +69,7 @@ fn check_texts(message: &str, fields: &Fields) -> Result<(), String> {
     if let Some(field) = ["name", "stat_prefix"].into_iter().find(is_long) {
         return Err(format!("{field} may have at most {MAX_NAME} letters"));
     }
-    match formats::closed_command(message, fields) {
-        Some(command) => Err(format!("the command %{command}% is allowed only in a CiliumClusterwideEnvoyConfig")),
-        None => Ok(()),
-    }
+    formats::check(message, fields)
 }
 
 /// Any command with an argument counts.
@@ -158,6 +155,7 @@ mod tests {
             ("%CEL(xds.node.id)%", "%CEL%"),
             ("%HOSTNAME%", "%HOSTNAME%"),
             (r#"%COALESCE({"operators":["HOSTNAME"]})%"#, "%COALESCE%"),
+            (r#"%DYNAMIC_METADATA(["a)", "5%%HOSTNAME%%REQ(b"])%"#, "older spellings"),
             ("%OF_A_LATER_ENVOY%", "%OF_A_LATER_ENVOY%"),
         ] {
             assert!(refusal("a", format).contains(command), "{format}");

@@ -14,7 +14,7 @@ const FORMATS: [(&str, &[&str]); 5] = [
 ];
 
 /// The commands that a namespace may use. One that a later Envoy adds stays closed, unless it is of a listed family.
-const COMMANDS: [&str; 26] = [
+const COMMANDS: [&str; 25] = [
     "ACCESS_LOG_TYPE",
     "CLUSTER_METADATA",
     "COMMON_DURATION",
@@ -26,7 +26,6 @@ const COMMANDS: [&str; 26] = [
     "LOCAL_REPLY_BODY",
     "METADATA",
     "PATH",
-    "PER_REQUEST_STATE",
     "PROTOCOL",
     "QUERY_PARAM",
     "QUERY_PARAMS",
@@ -56,6 +55,20 @@ const FAMILIES: [&str; 11] = [
     "UPSTREAM_",
 ];
 
+/// Before Envoy parses a header's value, it rewrites older spellings of these commands, also between doubled percent signs.
+const REWRITTEN: [&str; 2] = ["_METADATA", "PER_REQUEST_STATE"];
+/// There are no trailers yet when headers are set.
+const NOTHING: &str = "%TRAILER(none)%";
+
+/// The format of a header's value that is this very text.
+pub fn literal_format(text: &str) -> String {
+    let mut format = text.replace('%', "%%");
+    for name in REWRITTEN.iter().filter(|_| text.contains('%')) {
+        format = format.replace(&format!("{name}("), &format!("{name}{NOTHING}("));
+    }
+    format
+}
+
 /// Whether a text could show a variable of Envoy's process, if it were read as a format.
 pub fn may_read_environment(text: &str) -> bool {
     // These take JSON, in which a command needs no percent sign, or can be spelled with escapes.
@@ -63,12 +76,20 @@ pub fn may_read_environment(text: &str) -> bool {
     text.contains("%ENVIRONMENT") || (takes_json && (text.contains("\"ENVIRONMENT") || text.contains("\\u")))
 }
 
-/// The first command in the formats of a message that a namespace may not use.
-pub(crate) fn closed_command<'a>(message: &str, fields: &'a Fields) -> Option<&'a str> {
-    let (_, names) = FORMATS.iter().find(|(name, _)| *name == message)?;
-    let formats = names.iter().filter_map(|name| fields.get(*name)).flat_map(texts_in);
+/// Checks the formats of a message in an object of a namespace.
+pub(crate) fn check(message: &str, fields: &Fields) -> Result<(), String> {
+    let names = FORMATS.iter().filter(|(name, _)| *name == message).flat_map(|(_, names)| names.iter());
     let is_listed = |name: &str| COMMANDS.contains(&name) || FAMILIES.iter().any(|family| name.starts_with(family));
-    formats.flat_map(commands).find(|name| !is_listed(name))
+    for format in names.filter_map(|name| fields.get(*name)).flat_map(texts_in) {
+        let has_json = format.split("_METADATA(").skip(1).any(|argument| argument.trim_start().starts_with('['));
+        if has_json || format.contains("%PER_REQUEST_STATE(") {
+            return Err("older spellings could hide a command: write %DYNAMIC_METADATA(NAMESPACE:KEY)% or %FILTER_STATE(KEY:PLAIN)%".into());
+        }
+        if let Some(command) = commands(format).into_iter().find(|name| !is_listed(name)) {
+            return Err(format!("the command %{command}% is allowed only in a CiliumClusterwideEnvoyConfig"));
+        }
+    }
+    Ok(())
 }
 
 /// All texts in a value, at any depth.

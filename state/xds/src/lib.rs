@@ -14,7 +14,7 @@ mod walk;
 
 pub use allowed::check_allowed;
 pub use check::{Checked, DETOUR, backends_of, check, host_port, secret_of};
-pub use formats::may_read_environment;
+pub use formats::{literal_format, may_read_environment};
 pub use kind::{Kind, encode, typed};
 pub use memory::{
     MAX_CHAIN_BYTES, PER_BACKEND, PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, PER_LISTENER, memory_of,

@@ -124,8 +124,7 @@ fn addition((header, value): &Header<'_>) -> Option<Value> {
         Mismatch::Replace => "OVERWRITE_IF_EXISTS_OR_ADD",
         _ => return None,
     };
-    // Envoy would read %...% as a command.
-    let value = value.as_deref().unwrap_or_default().replace('%', "%%");
+    let value = xds::literal_format(value.as_deref().unwrap_or_default());
     Some(json!({"header": {"key": header.name, "value": value}, "append_action": action, "keep_empty_value": true}))
 }
 

@@ -178,10 +178,7 @@ fn rewrite(action: &mut Value, matched: &PathMatch, new: &NewPath) {
 
 fn change_headers(holder: &mut Value, changes: &Changes) {
     for (side, headers) in [("request", &changes.request), ("response", &changes.response)] {
-        let option = |action: &'static str| {
-            // For Envoy a percent sign begins a command, which could show its environment.
-            move |(name, value): &(String, String)| json!({"header": {"key": name, "value": value.replace('%', "%%")}, "append_action": action, "keep_empty_value": true})
-        };
+        let option = |action: &'static str| move |(name, value): &(String, String)| json!({"header": {"key": name, "value": xds::literal_format(value)}, "append_action": action, "keep_empty_value": true});
         let set = headers.set.iter().map(option("OVERWRITE_IF_EXISTS_OR_ADD"));
         let added: Vec<_> = set.chain(headers.add.iter().map(option("APPEND_IF_EXISTS_OR_ADD"))).collect();
         (!added.is_empty()).then(|| holder[format!("{side}_headers_to_add")] = added.into());

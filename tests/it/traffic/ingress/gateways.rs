@@ -247,6 +247,18 @@ pub(crate) fn mistakes_and_changes_cost_no_other_route_a_request(cluster: &Clust
             "near",
             "x-text: %ENVIRONMENT(PATH)% 5% %REQ(:path)%\r",
         ),
+        (
+            headers(
+                "set",
+                "x-text",
+                r#"%DYNAMIC_METADATA(["a", "\u0025ENVIRONMENT(PATH)\u0025"])% %PER_REQUEST_STATE(b)%"#,
+            ),
+            "near",
+            concat!(
+                r#"x-text: %DYNAMIC_METADATA(["a", "\u0025ENVIRONMENT(PATH)\u0025"])% %PER_REQUEST_STATE(b)%"#,
+                "\r"
+            ),
+        ),
         (headers("set", "Host", "inner.example"), "near", "host: inner.example\r"),
         (headers("add", "Host", "a"), "500", ""),
         (headers("set", ":path", "/a"), "500", ""),
