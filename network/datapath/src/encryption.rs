@@ -30,6 +30,18 @@ pub struct EncryptedRange {
     pub range: Prefix,
 }
 
+/// Why a range is closed. Only the next agent reads it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(u8)]
+pub enum RangeOrigin {
+    /// Release 0.3.0 did not say.
+    Unknown = 0,
+    /// It is or was of a node.
+    Node = 1,
+    /// The agent's options, or its own addresses.
+    Configuration = 2,
+}
+
 /// The pinned maps.
 pub struct Maps {
     root: PathBuf,
@@ -114,21 +126,27 @@ impl Maps {
     ///
     /// # Errors
     /// As above.
-    pub fn ranges(&mut self) -> Result<Vec<EncryptedRange>, KernelError> {
-        let read = |(key, _): &(Vec<u8>, Vec<u8>)| {
+    pub fn ranges(&mut self) -> Result<BTreeMap<EncryptedRange, RangeOrigin>, KernelError> {
+        let read = |(key, value): &(Vec<u8>, Vec<u8>)| {
             let number = LpmKey::<Listed>::from_bytes(key)?.addr.rev_nat;
             let lists = [EncryptedList::Pods, EncryptedList::Nodes, EncryptedList::Unpublished];
             let list = lists.into_iter().find(|list| *list as u16 == number)?;
-            Some(EncryptedRange { list, range: addr::range_of(key)? })
+            let origins = [RangeOrigin::Node, RangeOrigin::Configuration];
+            let origin = origins.into_iter().find(|origin| value.first() == Some(&(*origin as u8)));
+            Some((EncryptedRange { list, range: addr::range_of(key)? }, origin.unwrap_or(RangeOrigin::Unknown)))
         };
         Ok(self.kernel.dump(MapId::EncryptedRanges)?.iter().filter_map(read).collect())
     }
 
     /// # Errors
     /// As above.
-    pub fn change_ranges(&mut self, new: &[EncryptedRange], gone: &[EncryptedRange]) -> Result<(), KernelError> {
+    pub fn change_ranges(
+        &mut self,
+        new: &[(EncryptedRange, RangeOrigin)],
+        gone: &[EncryptedRange],
+    ) -> Result<(), KernelError> {
         let key = |row: &EncryptedRange| addr::range_key(row.list as u16, row.range);
-        let rows: Vec<_> = new.iter().map(|row| (key(row), addr::MEMBER.to_vec())).collect();
+        let rows: Vec<_> = new.iter().map(|(row, origin)| (key(row), vec![*origin as u8, 0, 0, 0])).collect();
         self.kernel.update(MapId::EncryptedRanges, &rows)?;
         self.kernel.delete(MapId::EncryptedRanges, &gone.iter().map(key).collect::<Vec<_>>())
     }

@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::time::{Duration, Instant};
 
-use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Protected};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Protected, RangeOrigin};
 use model::{FloatingAddress, FloatingCover, Prefix};
 
 use crate::peer::{Limits, Peer};
@@ -80,9 +80,10 @@ impl Guard {
         !self.raised.is_empty()
     }
 
-    /// Takes over the addresses of nodes from an earlier agent. Its other ranges may be of its options.
-    pub(crate) fn restore(&mut self, ranges: impl Iterator<Item = EncryptedRange>, now: Instant) {
-        self.ranges.extend(ranges.filter(|row| row.list == EncryptedList::Nodes).map(|row| (row, now)));
+    /// Takes over the ranges of nodes from an earlier agent.
+    pub(crate) fn restore(&mut self, ranges: &BTreeMap<EncryptedRange, RangeOrigin>, now: Instant) {
+        let of_nodes = ranges.iter().filter(|(_, origin)| **origin == RangeOrigin::Node);
+        self.ranges.extend(of_nodes.map(|(row, _)| (*row, now)));
     }
 
     /// The ranges of nodes in which pods reach only known nodes. Only in strict mode their own addresses count, because a host outside
@@ -165,5 +166,16 @@ mod tests {
         assert_eq!(at(110, &[peer("east", None, false)]), [(2, 2)]);
         assert_eq!(at(111, &[peer("east", NO_KEY, false), peer("east", None, false)]), [(2, 2)]);
         assert_eq!(at(112, &[peer("west", NO_KEY, false)]), []);
+    }
+
+    #[test]
+    fn the_pods_of_a_node_that_has_gone_stay_closed_after_a_restart() {
+        let pods = |range: &str| EncryptedRange { list: EncryptedList::Pods, range: range.parse().unwrap() };
+        let (of_node, of_option, start) = (pods("10.2.1.0/24"), pods("10.3.0.0/16"), runtime::now());
+        let mut guard = Guard::default();
+        guard.restore(&[(of_node, RangeOrigin::Node), (of_option, RangeOrigin::Configuration)].into(), start);
+        let closed = Closed { is_strict: false, cover: FloatingCover::None, own_floating: &[] };
+        assert_eq!(Vec::from_iter(guard.ranges(&[], &closed, start)), [of_node]);
+        assert_eq!(guard.ranges(&[], &closed, start + RANGES_STAY).count(), 0);
     }
 }

@@ -243,6 +243,9 @@ impl Ipsec {
             self.epoch.renew()?;
             self.ensure_states(&mut xfrm, round.own, nodes())?;
         }
+        let clear: BTreeSet<IpNet> =
+            round.peers.iter().filter(|it| it.is_clear()).flat_map(Peer::destinations).collect();
+        self.policies.disown(|flows, _| clear.contains(&flows.destination));
         let steps = self.policies.steps(&self.wanted_policies(config, round.own, &usable), round.is_complete);
         steps.put.iter().try_for_each(|(flows, (state, request))| xfrm.put_policy(flows, state, *request))?;
         steps.delete.iter().try_for_each(|flows| xfrm.delete_policy(flows))?;

@@ -27,6 +27,12 @@ impl<K: Ord + Clone, V: PartialEq + Clone> KernelRows<K, V> {
         self.rows = rows;
     }
 
+    /// Lets rows of an earlier agent go at once if they are not wanted, because no unread cluster can ask for them.
+    pub(crate) fn disown(&mut self, is_decided: impl Fn(&K, &V) -> bool) {
+        let Some(inherited) = &mut self.inherited else { return };
+        inherited.retain(|key| !self.rows.get(key).is_some_and(|value| is_decided(key, value)));
+    }
+
     /// Takes the steps for done. If one of them fails, read the kernel again.
     pub(crate) fn steps(&mut self, wanted: &BTreeMap<K, V>, is_complete: bool) -> Steps<K, V> {
         let inherited = self.inherited.get_or_insert_default();

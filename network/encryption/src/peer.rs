@@ -4,6 +4,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 
 use datapath::encryption::Protected;
+use ipnet::IpNet;
 use model::{AddressKind, ClusterName, FloatingCover, NewDefault, Node};
 
 use crate::Config;
@@ -130,6 +131,12 @@ impl Peer {
     /// Those, and the others that it has on the underlay.
     pub(crate) fn all_addresses(&self) -> impl Iterator<Item = IpAddr> + '_ {
         self.addresses().chain(self.node.held_external_ips())
+    }
+
+    /// All that a route or a policy for it may lead to.
+    pub(crate) fn destinations(&self) -> impl Iterator<Item = IpNet> + '_ {
+        let pods = self.node.pod_cidrs().filter(|range| range.bits() > 0).map(crate::net);
+        self.all_addresses().chain(self.floating.iter().copied()).map(IpNet::from).chain(pods)
     }
 
     /// Whether packets to it are encrypted now.

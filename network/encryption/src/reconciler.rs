@@ -2,7 +2,7 @@
 
 mod notices;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant, UNIX_EPOCH};
@@ -10,7 +10,7 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 use anyhow::Result;
 use api::{EncryptionOfNode, EncryptionStatus};
 use datapath::Encryption as Kind;
-use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps};
+use datapath::encryption::{EncryptedList, EncryptedRange, EncryptionPeer, Maps, RangeOrigin};
 use model::{AddressKind, FloatingAddress, NewDefault, Node, Prefix, Source};
 use netlink::{Address, LinkLayer, Netlink};
 use statedb::Snapshot;
@@ -20,7 +20,7 @@ use crate::guard::{self, Closed, Guard};
 use crate::ipsec::Ipsec;
 use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
-use crate::peer::Peer;
+use crate::peer::{Limits, Peer};
 use crate::removals::Removals;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
@@ -67,7 +67,7 @@ pub(crate) struct Reconciler {
     floating: Vec<FloatingAddress>,
     guard: Guard,
     rows: KernelRows<IpAddr, EncryptionPeer>,
-    ranges: KernelRows<EncryptedRange, ()>,
+    ranges: KernelRows<EncryptedRange, RangeOrigin>,
     own: Arc<Node>,
     peers: Vec<Peer>,
     /// Since when the node is turning encryption on.
@@ -107,7 +107,8 @@ impl Reconciler {
             compared: None,
         };
         reconciler.read_kernel()?;
-        reconciler.guard.restore(reconciler.ranges.rows.keys().copied(), runtime::now());
+        reconciler.guard.restore(&reconciler.ranges.rows, runtime::now());
+        reconciler.ranges.disown(|_, origin| *origin != RangeOrigin::Unknown);
         Ok(reconciler)
     }
 
@@ -165,8 +166,13 @@ impl Reconciler {
         if let Method::Ipsec(ipsec) = &mut self.method {
             ipsec.number(&mut rows);
         }
+        let known: BTreeSet<IpAddr> = self.peers.iter().flat_map(Peer::addresses).collect();
+        self.rows.disown(|address, _| known.contains(address));
+        // A blocked node has no row, but in the beginning that would mean "clear".
+        let blocked = EncryptionPeer { sent: Limits::STRANGER.sent, received: Limits::STRANGER.received, number: 0 };
+        let for_now = known.iter().filter(|_| self.beginning.is_some()).map(|address| (*address, blocked));
         // First, because a way in the clear must be open before a route leads there.
-        let steps = self.rows.steps(&rows, is_complete);
+        let steps = self.rows.steps(&for_now.chain(rows.clone()).collect(), is_complete);
         self.maps.change_peers(&steps.put, &steps.delete)?;
         let fixed = pools::closed(&self.config, &self.own).into_iter();
         let fixed = fixed.map(|range| EncryptedRange { list: EncryptedList::Pods, range });
@@ -178,10 +184,10 @@ impl Reconciler {
             cover: self.config.floating_cover(),
             own_floating: &self.floating,
         };
-        let of_peers = self.guard.ranges(&self.peers, &closed, now);
-        let ranges: BTreeMap<_, _> = of_peers.chain(fixed).chain(unpublished).map(|range| (range, ())).collect();
-        let steps = self.ranges.steps(&ranges, is_complete);
-        self.maps.change_ranges(&Vec::from_iter(steps.put.into_iter().map(|(range, ())| range)), &steps.delete)?;
+        let configured = fixed.chain(unpublished).map(|range| (range, RangeOrigin::Configuration));
+        let of_peers = self.guard.ranges(&self.peers, &closed, now).map(|range| (range, RangeOrigin::Node));
+        let steps = self.ranges.steps(&configured.chain(of_peers).collect(), is_complete);
+        self.maps.change_ranges(&steps.put, &steps.delete)?;
         match &mut self.method {
             Method::Wireguard(it) => it.write(&self.config, &round)?,
             Method::Ipsec(it) => it.write(&self.config, &round)?,
@@ -189,6 +195,8 @@ impl Reconciler {
         if !is_beginning && self.beginning.is_some() {
             self.maps.end_beginning()?;
             self.beginning = None;
+            let steps = self.rows.steps(&rows, is_complete);
+            self.maps.change_peers(&steps.put, &steps.delete)?;
         }
         self.compared = compared.or(Some(now));
         Ok(())
@@ -197,7 +205,7 @@ impl Reconciler {
     /// Also tells the programs the ports of the stores.
     fn read_kernel(&mut self) -> Result<()> {
         self.rows.read(self.maps.peers()?);
-        self.ranges.read(self.maps.ranges()?.into_iter().map(|range| (range, ())).collect());
+        self.ranges.read(self.maps.ranges()?);
         self.read_addresses()?;
         let mut used = self.config.store_ports.borrow_and_update().clone();
         used.extend(&self.config.options.node_encryption_mesh_ports);

@@ -94,6 +94,13 @@ fn strict_mode_has_no_clear_phase() {
 }
 
 #[test]
+fn wireguard_follows_its_options_during_an_outage() {
+    Steps::on(|| Cluster::start(&["--enable-ipv4-masquerade"]))
+        .stage_mut("an exception and a range that are removed", faults::options_apply_though_a_cluster_cannot_be_read)
+        .run();
+}
+
+#[test]
 fn wireguard_covers_every_way_through_the_tunnel() {
     through_the_tunnel(&Method::Wireguard, 95);
 }

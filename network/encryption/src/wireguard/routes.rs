@@ -13,6 +13,7 @@ use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
 use super::sources::Sources;
 use crate::kernel_rows::KernelRows;
+use crate::peer::Peer;
 use crate::reconciler::Round;
 use crate::{Config, floating, net, store_ports};
 
@@ -60,6 +61,13 @@ impl Routes {
     /// `devices` has the interface for each peer.
     pub(super) fn write(&mut self, config: &Config, round: &Round<'_>, devices: &[u32], main: u32) -> Result<()> {
         let mut netlink = Netlink::open()?;
+        if !round.is_complete {
+            let known: BTreeSet<IpNet> = round.peers.iter().flat_map(Peer::destinations).collect();
+            let is_exempt = |ip| config.options.encryption_clear_addresses.iter().any(|range| range.contains(ip));
+            self.routes.disown(|(table, to), _| {
+                known.contains(to) || (*table == NODES && to.prefix_len() > 0 && is_exempt(to.addr()))
+            });
+        }
         let mut steps = self.routes.steps(&routes(config, round, &mut self.sources, devices, main), round.is_complete);
         // The default routes come after the exceptions.
         steps.put.sort_by_key(|((_, destination), _)| destination.prefix_len() == 0);

@@ -6,7 +6,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 use testbed::demo::SETTLE;
-use testbed::{Wiretap, wait_until};
+use testbed::{Mesh, Wiretap, wait_until};
 
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
@@ -146,4 +146,27 @@ pub(super) fn one_id_with_two_secrets_is_named(cluster: &mut Cluster, file: &Pat
     write_ipsec_key(file, 3)?;
     wait_for_states(&cluster.mesh, &NODES, &["unreachable"])?;
     shows(&cluster.mesh, "east-1", "it has another IPsec key")
+}
+
+/// Regression: what the earlier options had opened or closed stayed so until all clusters could be read.
+pub(super) fn options_apply_though_a_cluster_cannot_be_read(cluster: &mut Cluster) -> Result<()> {
+    let (far, outside) = (cluster.far.at(false, PORT), cluster.outside.at(false, PORT));
+    let plain = cluster.mesh.agents["east-1"].command_line().to_vec();
+    let restart = |mesh: &mut Mesh, flags: &[&str]| {
+        let flags = ["--enable-wireguard"].iter().chain(flags).map(ToString::to_string);
+        mesh.agents.get_mut("east-1").context("an agent")?.stop()?;
+        mesh.restart_agent_as("east-1", plain.iter().cloned().chain(flags).collect())
+    };
+    let too_wide = format!("--encryption-strict-egress-cidr={}/32", outside.ip());
+    restart(&mut cluster.mesh, &["--encryption-clear-clusters=east", &too_wide])?;
+    wait_until("the range is closed", SETTLE * 2, || cluster.client.is_dropped(outside, Reason::Unencrypted))?;
+    wait_for_states(&cluster.mesh, &["east-1"], &["clear"])?;
+    pods_talk(cluster, SETTLE)?;
+
+    let unreadable = cluster.mesh.plan.clusters[0].mesh.join("gone");
+    std::fs::write(&unreadable, "endpoints: [http://127.0.0.1:1]")?;
+    restart(&mut cluster.mesh, &[])?;
+    wait_until("the other node is blocked", SETTLE * 2, || cluster.client.is_dropped(far, Reason::Unencrypted))?;
+    wait_until("the range is open", SETTLE, || cluster.client.exchange(outside).map(drop))?;
+    Ok(std::fs::remove_file(unreadable)?)
 }
