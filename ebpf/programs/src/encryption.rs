@@ -187,7 +187,35 @@ fn check_arrival<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if limit >= Protected::PODS_AND_NODES && leads_to_encrypted_pod::<F>(&headers.destination) {
         return DROP;
     }
-    if is_protected(headers, &headers.destination, &remote, limit) { DROP } else { CONTINUE }
+    if is_protected(headers, &headers.destination, &remote, limit) {
+        return DROP;
+    }
+    // A pod may still have flows with such an address, and would take the packet for a reply.
+    let is_forged = is_unknown(&remote)
+        && (is_in_list::<F>(EncryptedList::Pods, &headers.source)
+            || is_in_list::<F>(EncryptedList::Nodes, &headers.source))
+        && (is_own_pod::<F>(&headers.destination) || leads_to_encrypted_pod::<F>(&headers.destination));
+    if is_forged { DROP } else { CONTINUE }
+}
+
+#[inline(always)]
+fn is_in_list<F: Family>(list: EncryptedList, addr: &F::Addr) -> bool {
+    ranges::contain::<F>(&ENCRYPTED_RANGES, list as u16, *addr)
+}
+
+/// Whether no other node is known to have the address, while unknown nodes are not reached in the clear. One may have taken an
+/// address from this node while the agent is down.
+#[inline(always)]
+fn is_unknown(entry: &IpcacheEntry) -> bool {
+    entry.tunnel == 0
+        && (is_world(entry.identity) || entry.identity == reserved::HOST)
+        && stranger().sent != Protected::NOTHING
+}
+
+/// Another node's pod sends through this one to a gateway's destination, or to a node port's backend.
+#[inline(always)]
+fn is_pod<F: FamilyMaps>(addr: &F::Addr) -> bool {
+    is_own_pod::<F>(addr) || ipcache::resolve::<F>(addr).behind() != 0
 }
 
 /// Whether this node would encrypt a packet for another node's pod, and so vouch for its source.
@@ -212,34 +240,27 @@ fn check_sender<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if headers.is_encrypted() && peer(&F::widen(headers.destination)).is_some() && !is_own_pod::<F>(&headers.source) {
         return DONE;
     }
-    let is_in = |list: EncryptedList| ranges::contain::<F>(&ENCRYPTED_RANGES, list as u16, headers.destination);
-    let is_closed = if is_in(EncryptedList::Pods) {
+    let is_closed = if is_in_list::<F>(EncryptedList::Pods, &headers.destination) {
         is_held_to_ranges(headers)
     } else {
-        is_in(EncryptedList::Nodes) && is_own_pod::<F>(&headers.source)
+        is_in_list::<F>(EncryptedList::Nodes, &headers.destination) && is_pod::<F>(&headers.source)
     };
-    if !is_closed {
-        return CONTINUE;
-    }
-    // A node that is not known, or its pod, would get the packet by the default route. So would one that has taken an address
-    // from this node while the agent is down.
-    let remote = ipcache::resolve::<F>(&headers.destination);
-    let is_unknown = remote.tunnel == 0 && (is_world(remote.identity) || remote.identity == reserved::HOST);
-    if is_unknown && stranger().sent != Protected::NOTHING { DROP } else { CONTINUE }
+    // A node that is not known, or its pod, would get the packet by the default route.
+    if is_closed && is_unknown(&ipcache::resolve::<F>(&headers.destination)) { DROP } else { CONTINUE }
 }
 
 /// Whether a packet's sender reaches only known nodes in the ranges of pods. A range that is too wide must cut the node off neither
 /// from its stores nor from its administrators.
 #[inline(always)]
 fn is_held_to_ranges<F: FamilyMaps>(headers: &Headers<F>) -> bool {
-    if is_own_pod::<F>(&headers.source) {
+    if is_pod::<F>(&headers.source) {
         return true;
     }
     if CONFIG.get(ConfigCell::HostKeepsToRanges as u32) != Some(&1) {
         return false;
     }
     let answers_ssh = headers.proto == TCP && headers.ports[0] == SSH.to_be();
-    ipcache::is_of_host::<F>(&headers.source) && !answers_ssh && !headers.leads_to_keys()
+    !ipcache::is_of_host::<F>(&headers.source) || !(answers_ssh || headers.leads_to_keys())
 }
 
 #[inline(always)]

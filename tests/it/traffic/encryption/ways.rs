@@ -170,7 +170,7 @@ fn forge_packets(cluster: &Cluster, ipv6: bool) -> Result<()> {
 
 /// The route that would lead to a pod of an unknown node ends at the host outside.
 pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<()> {
-    let Cluster { client, outside, nodes: [node, _], .. } = cluster;
+    let Cluster { client, far, outside, nodes: [node, _], .. } = cluster;
     let ips = if ipv6 { ["[fd10:9::5]:8086", "[fd00:90::5]:8086"] } else { ["10.9.0.5:8086", "10.90.0.5:8086"] };
     for (to, arrives) in ips.into_iter().zip([false, true]) {
         let to: SocketAddr = to.parse()?;
@@ -184,6 +184,19 @@ pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<
             let has_arrived = receiver.recv(&mut [0; 6]).is_ok();
             ensure!(has_arrived == arrives, "a datagram from {} to {to} should arrive: {arrives}", sender.netns);
         }
+        // Regression: a node passed on there what another node's pod had sent to its port.
+        let service = cluster.service(ipv6, "", &json!({"type": "NodePort"}))?;
+        cluster.set_backend(&service, to)?;
+        far.udp(node.at(ipv6, service.node_port))?.send(b"secret")?;
+        ensure!(receiver.recv(&mut [0; 6]).is_ok() == arrives, "by a node port, {to} should get it: {arrives}");
+
+        // Regression: pods got clear packets with such a source.
+        let pod = client.enter(|| UdpSocket::bind(client.at(ipv6, 8086)))?;
+        pod.set_read_timeout(receiver.read_timeout()?)?;
+        outside.run(&format!("ip route replace {} via {}", host(client.ip(ipv6)), node.ip(ipv6)))?;
+        receiver.send_to(b"forged", client.at(ipv6, 8086))?;
+        ensure!(pod.recv(&mut [0; 6]).is_ok() == arrives, "a datagram from {to} should arrive: {arrives}");
+        outside.run(&format!("ip route del {}", host(client.ip(ipv6))))?;
     }
     Ok(())
 }
