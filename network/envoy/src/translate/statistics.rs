@@ -7,9 +7,11 @@ use super::config::list;
 use super::filter;
 
 const NAME: &str = "causeway.statistics";
-/// The filters that take a name from a header, by the end of their type.
-const READERS: [(&str, &str); 2] =
-    [(".Router", "x-envoy-upstream-alt-stat-name"), (".HTTPFault", "x-envoy-downstream-service-cluster")];
+/// Every router reads it, also that of a mirror or of a call for authorisation.
+const FOR_ROUTERS: &str = "x-envoy-upstream-alt-stat-name";
+/// The filters that take a name from a header or pass it on, by the end of their type.
+const READERS: [(&str, &str); 3] =
+    [(".Router", FOR_ROUTERS), (".ExtAuthz", FOR_ROUTERS), (".HTTPFault", "x-envoy-downstream-service-cluster")];
 
 /// Takes any message of an object.
 pub(super) fn remove_naming_headers(message: &str, fields: &mut Fields) {
@@ -17,9 +19,18 @@ pub(super) fn remove_naming_headers(message: &str, fields: &mut Fields) {
     if let Some(Value::Object(by_filter)) = fields.get_mut("typed_per_filter_config") {
         by_filter.remove(NAME);
     }
-    if message == "HttpConnectionManager" {
-        let filters = list(fields, "http_filters");
-        *filters = filters.drain(..).flat_map(|it| [removal_before(&it), Some(it)]).flatten().collect();
+    let is_harmless = |header: &Value| !header["key"].as_str().is_some_and(|key| key.eq_ignore_ascii_case(FOR_ROUTERS));
+    match message {
+        "HttpConnectionManager" => {
+            let filters = list(fields, "http_filters");
+            *filters = filters.drain(..).flat_map(|it| [removal_before(&it), Some(it)]).flatten().collect();
+        }
+        "RouteAction.RequestMirrorPolicy" => {
+            list(fields, "request_headers_mutations").push(json!({"remove": FOR_ROUTERS}))
+        }
+        "AuthorizationRequest" => list(fields, "headers_to_add").retain(is_harmless),
+        "GrpcService" => list(fields, "initial_metadata").retain(is_harmless),
+        _ => {}
     }
 }
 

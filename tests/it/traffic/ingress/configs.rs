@@ -123,12 +123,20 @@ pub(crate) fn name_no_statistics_by_headers(cluster: &Cluster) -> Result<()> {
     let filter = typed("extensions.filters.http.header_mutation.v3.HeaderMutation", mutations);
     let manager = &mut counted["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
     manager["httpFilters"][0] = json!({"name": "mutation", "typed_config": filter});
+    let route = &mut counted["spec"]["resources"][1]["virtual_hosts"][0]["routes"][1];
+    route["request_headers_to_add"] = json!([{"header": header}]);
+    route["route"]["request_mirror_policies"] = json!([{"cluster": "demo/far"}]);
     let off = typed("config.route.v3.FilterConfig", json!({"disabled": true}));
     counted["spec"]["resources"][1]["typed_per_filter_config"] = json!({"causeway.statistics": off});
     let _file = Objects::new(cluster, "counted", &[service("counted", &json!({"app": "far"})), counted])?;
     gets(&cluster.client, addresses(cluster, "demo/counted", false, 1)?.cluster_ip, "GET /", "near")?;
-    let page = cluster.nodes[0].run("curl -sS --noproxy '*' http://127.0.0.1:9964/metrics")?;
-    ensure!(page.contains("demo/counted") && !page.contains("by_a_header"), "{page}");
+    let page = wait_until("the mirror is answered", SETTLE, || {
+        let page = cluster.nodes[0].run("curl -sS --noproxy '*' http://127.0.0.1:9964/metrics")?;
+        let is_of_mirror = |line: &str| line.contains("rq_completed") && line.contains("counted/demo/far+detour");
+        ensure!(page.lines().any(is_of_mirror), "it has no statistics");
+        Ok(page)
+    })?;
+    ensure!(!page.contains("by_a_header"), "a header has named statistics");
     Ok(())
 }
 
