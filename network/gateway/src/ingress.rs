@@ -5,6 +5,7 @@ mod fill;
 mod hosts;
 mod owners;
 mod room;
+mod spellings;
 
 use std::sync::Arc;
 

@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use model::{PathMatch, SecretName, ServiceRef};
 
+use super::spellings;
 use crate::listener::{
     Accepts, Action, Chain, Comparison, Condition, Group, Handling, Listener, Match, Protocol, Route, RouteTable,
     Serves, Settings, Termination, Weighted,
@@ -160,12 +161,11 @@ pub(super) fn wildcard_of(host: &str) -> Option<String> {
 
 /// By [`Path::precedence`], except that a closed prefix gives way only to paths within it: `/.*` does not open `/admin`.
 fn in_order(paths: &[Path]) -> Vec<&Path> {
-    let closed = paths.iter().filter(|path| path.is_closed).filter_map(|path| match &path.path {
-        Some(PathMatch::Prefix(prefix)) => Some(prefix.as_str()),
-        _ => None,
-    });
-    let closed: BTreeSet<&str> = closed.collect();
+    let closed: BTreeSet<&str> = paths.iter().filter_map(Path::closed_prefix).collect();
     let depth = |path: &Path| {
+        if let Some(prefix) = path.closed_prefix() {
+            return prefix.len();
+        }
         let text = match &path.path {
             Some(PathMatch::Exact(_)) => return usize::MAX,
             Some(PathMatch::Prefix(prefix)) => format!("{prefix}/"),
@@ -185,6 +185,16 @@ fn in_order(paths: &[Path]) -> Vec<&Path> {
 }
 
 impl Path {
+    fn closed_prefix(&self) -> Option<&str> {
+        match self.path.as_ref().filter(|_| self.is_closed)? {
+            PathMatch::Prefix(prefix) => Some(prefix),
+            PathMatch::Expression(pattern) if spellings::is_literal(pattern) => {
+                Some(pattern.as_str().trim_end_matches('/'))
+            }
+            PathMatch::Expression(_) | PathMatch::Exact(_) => None,
+        }
+    }
+
     /// Exact paths come first, then expressions, then prefixes; and of each the longer ones.
     fn precedence(&self) -> (u8, Reverse<usize>) {
         let (kind, text) = match &self.path {
@@ -211,7 +221,7 @@ impl Path {
         match (is_secure, self.needs_tls) {
             _ if self.is_closed => {
                 let literal = route(false, Action::Respond(403));
-                let others = self.path.as_ref().and_then(other_spellings).map(|path| {
+                let others = self.path.as_ref().and_then(spellings::others).map(|path| {
                     let matches = Match { headers: literal.matches.headers.clone(), ..Match::path(path) };
                     Rc::new(Route { matches, action: Action::Respond(403), handling: Arc::default(), owner: 0 })
                 });
@@ -222,26 +232,4 @@ impl Path {
             (true, _) => vec![route(true, to(Protocol::OfClient)), route(false, to(Protocol::Http1))],
         }
     }
-}
-
-/// What ingress-nginx would guard, too. An open rule for a shorter path may lead to the same backend, which may merge and decode slashes.
-fn other_spellings(path: &PathMatch) -> Option<PathMatch> {
-    const SLASHES: &str = "(/|%2[fF]|%5[cC])+";
-    /// Of a longer path, all that begins so is closed. Envoy limits the size of an expression.
-    const MOST_BYTES: usize = 2000;
-    let loosely = |text: &str| -> String {
-        let spelling = |byte: u8| if byte == b'/' { SLASHES.to_owned() } else { format!(r"\x{byte:02x}") };
-        let rest = (text.len() > MOST_BYTES).then(|| ".*".to_owned());
-        text.bytes().take(MOST_BYTES).map(spelling).chain(rest).collect()
-    };
-    let is_literal = |text: &str| text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"/-_.".contains(&byte));
-    let pattern = match path {
-        PathMatch::Prefix(text) if text.is_empty() => return None,
-        PathMatch::Exact(text) => format!("{}(;.*)?", loosely(text)),
-        PathMatch::Prefix(text) => format!("{}(({SLASHES}|;).*)?", loosely(text)),
-        // To ingress-nginx these are prefixes.
-        PathMatch::Expression(pattern) if is_literal(pattern.as_str()) => format!("{}.*", loosely(pattern.as_str())),
-        PathMatch::Expression(pattern) => format!("/*(?:{}).*", pattern.as_str()),
-    };
-    pattern.parse().ok().map(PathMatch::Expression)
 }

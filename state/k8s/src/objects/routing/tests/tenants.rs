@@ -401,3 +401,19 @@ fn an_empty_port_takes_no_host_from_a_wildcard() {
     let made = plan(&[at(of("a", "*.apps.test", None), "Prefix", "/"), for_all], &shared());
     assert!(answer(&made.objects[0], "x.apps.test:", "/").starts_with("a:"));
 }
+
+#[test]
+fn a_closed_path_is_closed_however_it_is_escaped() {
+    for (kind, closed, asked) in [
+        ("Prefix", "/api/admin", "/api/.%2fadmin/s"),
+        ("Prefix", "/api/admin", "/.%2Fapi%2f./admin"),
+        ("Prefix", "/v1/keys:list", "/v1/keys%3Alist/s"),
+        ("Prefix", "/caf%C3%A9", "/caf%c3%a9/s"),
+        ("ImplementationSpecific", "/@admin", "/%40admin/s"),
+    ] {
+        let open = at(of("a", "a.test", None), "ImplementationSpecific", "/(/|$)?(.*)(longer|)");
+        let made = plan(&[open, guarded(at(of("a", "a.test", None), kind, closed))], &shared());
+        assert_eq!(answer(&made.objects[0], "a.test", asked), "403", "{asked}");
+        assert!(answer(&made.objects[0], "a.test", "/other").starts_with("a:"), "beside {closed}");
+    }
+}
