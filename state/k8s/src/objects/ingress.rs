@@ -1,6 +1,7 @@
 //! Parses Ingresses and IngressClasses.
 
 mod annotations;
+mod snippet;
 
 use std::sync::Arc;
 

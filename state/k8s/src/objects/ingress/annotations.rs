@@ -21,8 +21,6 @@ const NGINX_GUARDS: [&str; 6] = [
     "allowlist-source-range",
     "denylist-source-range",
 ];
-/// The directives that keep clients out, in an annotation that ends in `-snippet`.
-const GUARDING_DIRECTIVES: [&str; 6] = ["deny ", "auth_", "internal;", "return 401", "return 403", "return 404"];
 /// Names those of them without which the Ingress may be served.
 const WAIVE: &str = "causeway/waive";
 
@@ -90,7 +88,6 @@ pub(super) fn guard(all: &BTreeMap<String, String>) -> Option<(&String, &str)> {
 /// The name of an annotation, if it keeps clients out.
 fn guard_in<'a>(key: &'a str, value: &str) -> Option<&'a str> {
     let name = NGINX.iter().find_map(|prefix| key.strip_prefix(prefix))?;
-    let has_directive =
-        name.ends_with("-snippet") && GUARDING_DIRECTIVES.iter().any(|directive| value.contains(directive));
+    let has_directive = name.ends_with("-snippet") && super::snippet::may_deny(value);
     (has_directive || NGINX_GUARDS.contains(&name)).then_some(name)
 }
