@@ -88,6 +88,12 @@ pub(crate) fn get_the_connections_of_a_rule(cluster: &Cluster) -> Result<()> {
     cluster.shows("statedb show alarms", "this node has no CiliumEnvoyConfig demo/named with a listener web")?;
     let asked = json!({"name": "asked", "type": "ORIGINAL_DST", "lb_policy": "CLUSTER_PROVIDED"});
     let _file = Objects::new(cluster, "named", &[config("named", None, asked)])?;
+    // The alarm comes before the kernel has the policy.
+    wait_until("the listener gets a connection", SETTLE * 2, || {
+        let answer = gets(client, near.at(false, PORT), "GET /", "near")?;
+        ensure!(answer.body.contains("x-by: named"), "{answer:?}");
+        Ok(())
+    })?;
     for (ipv6, path, server) in [(false, "/", "near"), (true, "/", "near"), (false, "/far", "far")] {
         let answer = gets(client, near.at(ipv6, PORT), &format!("GET {path}"), server)?;
         ensure!(answer.body.contains("x-by: named") && answer.ends() == Some((server, client.ip(ipv6))), "{answer:?}");
