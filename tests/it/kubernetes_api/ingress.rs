@@ -180,7 +180,8 @@ pub(super) fn authors_learn_of_their_mistakes(mesh: &mut Mesh) -> Result<()> {
         json!({"apiVersion": "cilium.io/v2", "kind": "CiliumEnvoyConfig", "metadata": {"name": name}, "spec": {"resources": [cluster]}})
     };
     api(mesh).apply(CONFIGS, &config("misspelt", json!({"type": "EDS", "conect_timeout": "1s"})))?;
-    api(mesh).apply(CONFIGS, &config("refused", json!({"type": "EDS", "connect_timeout": "0s"})))?;
+    // Only Envoy knows that these two do not go together.
+    api(mesh).apply(CONFIGS, &config("refused", json!({"type": "ORIGINAL_DST", "lb_policy": "ROUND_ROBIN"})))?;
     has(mesh, &format!("{CONFIGS}/misspelt"), "/status/conditions/0/message", "spec.resources[0].conect_timeout")?;
     let mut wrong = ingress();
     wrong["metadata"]["annotations"] = json!({"ingress.cilium.io/request-timeout": "soon"});
