@@ -190,6 +190,7 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("tenants' TLS", ingress::tls::of_one_namespace_harms_no_other)
         .step("gRPC", ingress::balancing::spreads_the_calls_of_one_grpc_connection)
         .step("configurations", ingress::configs::take_their_services_and_harm_no_other)
+        .step("refused routes", ingress::configs::that_are_shared_lose_only_refused_routes)
         .step("calls for authorisation", ingress::configs::ask_for_authorisation_as_their_client)
         .step("calls by gRPC", ingress::configs::call_by_grpc_as_their_client)
         .step("limits", ingress::configs::of_a_namespace_are_limited)

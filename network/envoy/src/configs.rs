@@ -164,6 +164,7 @@ mod tests {
                 backend_ports,
                 resources,
                 tenant: namespace.into(),
+                is_generated: false,
                 memory: 0,
                 tenants_memory: 0,
                 host_ports: Vec::new(),

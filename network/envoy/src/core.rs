@@ -143,7 +143,7 @@ impl Core {
 
     /// What waits for a Secret that has not been looked for yet, or for its CiliumEnvoyConfig, stays as Envoy has it.
     pub(crate) fn translate(&mut self, secrets: &Snapshot<Secret>, ports: Option<&Ports>) {
-        for key in self.unusable.learn(&self.delta) {
+        for key in self.unusable.learn(&mut self.delta) {
             let users = self.served.iter().filter(|(_, served)| served.keys.contains(&key));
             self.stale.extend(users.map(|(owner, _)| owner.clone()));
         }

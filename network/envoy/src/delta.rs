@@ -2,12 +2,13 @@
 //!
 //! Each resource is sent in a response of its own, so a refusal names it and harms no other. Envoy would go on with the version
 //! before a refused one, which may allow more. So a refused resource of a policy counts as deleted, and deleted routes deny
-//! everything. One of a CiliumEnvoyConfig stays as Envoy has it.
+//! everything. One of a CiliumEnvoyConfig stays as Envoy has it, and a table that namespaces share is searched for its bad routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::pb::{self, DeltaRequest, DeltaResponse};
 use crate::resource::{Key, Kind, Resource};
+use crate::route_search::{RefusedRoute, RouteSearch};
 use crate::translate::closed_routes;
 
 #[derive(Default)]
@@ -37,6 +38,12 @@ struct Session {
     refused: BTreeMap<Key, String>,
     /// Whether the listeners that it has refused for their ports are to be sent again.
     retries: bool,
+    /// The searches whose next probe is due, by table.
+    searches: BTreeMap<Key, RouteSearch>,
+    /// Those that wait for Envoy's answer, by nonce.
+    probing: BTreeMap<String, (Key, RouteSearch)>,
+    /// What finished ones have found, by table.
+    refused_routes: Vec<(Key, Vec<RefusedRoute>)>,
 }
 
 impl Delta {
@@ -69,12 +76,22 @@ impl Delta {
     pub(crate) fn handle(&mut self, request: DeltaRequest) {
         let (Some(kind), session) = (Kind::of_url(&request.type_url), &mut self.session) else { return };
         session.asked.entry(kind).or_default();
-        if let Some((key, version)) = session.unanswered.remove(&request.nonce)
-            && self.wanted.get(&key).is_some_and(|wanted| wanted.version == version)
+        let refusal = request.refusal.map(|refusal| String::from_utf8_lossy(&refusal.message).into_owned());
+        if let Some((key, mut search)) = session.probing.remove(&request.nonce) {
+            // Envoy accepts a probe only if it no longer uses the table.
+            if let Some(why) = refusal {
+                if let Some(found) = search.handle_answer(why) {
+                    session.refused_routes.push((key.clone(), found));
+                }
+                session.searches.insert(key, search);
+            }
+        } else if let Some((key, version)) = session.unanswered.remove(&request.nonce)
+            && let Some(wanted) = self.wanted.get(&key).filter(|wanted| wanted.version == version)
         {
-            match request.refusal {
-                Some(refusal) => {
-                    session.refused.insert(key.clone(), String::from_utf8_lossy(&refusal.message).into_owned());
+            match refusal {
+                Some(why) => {
+                    session.refused.insert(key.clone(), why);
+                    session.begin_search(wanted);
                     session.unsent.insert(key);
                 }
                 None => drop(session.refused.remove(&key)),
@@ -149,6 +166,7 @@ impl Delta {
             responses.extend(again.into_iter().map(|listener| self.session.send(listener.key.clone(), Some(listener))));
         }
         responses.append(&mut last);
+        responses.extend(self.probes());
         for (kind, is_answered) in &mut self.session.asked {
             if !std::mem::replace(is_answered, true) && kind.is_pushed() {
                 responses.push(DeltaResponse {
@@ -159,6 +177,30 @@ impl Delta {
             }
         }
         responses
+    }
+
+    /// The next one of each search.
+    fn probes(&mut self) -> Vec<DeltaResponse> {
+        let session = &mut self.session;
+        let mut responses = Vec::new();
+        while let Some((key, search)) = session.searches.pop_first() {
+            if let Some(probe) = search.probe() {
+                let response = session.response(&key, Some(probe));
+                session.probing.insert(response.nonce.clone(), (key, search));
+                responses.push(response);
+                continue;
+            }
+            // A later version may have been refused meanwhile, for other routes.
+            let refused = self.wanted.get(&key).filter(|_| session.refused.contains_key(&key));
+            if let Some(later) = refused.filter(|wanted| wanted.version != search.version) {
+                session.begin_search(later);
+            }
+        }
+        responses
+    }
+
+    pub(crate) fn take_refused_routes(&mut self) -> Vec<(Key, Vec<RefusedRoute>)> {
+        std::mem::take(&mut self.session.refused_routes)
     }
 
     /// Whether Envoy has accepted or refused all that it will ask for. Call it after [`Self::responses`].
@@ -201,26 +243,39 @@ impl Session {
             .any(|of| of.0 == parent && key.1.strip_prefix(&of.1).is_some_and(|rest| rest.starts_with('/')))
     }
 
+    /// One search of a table runs at a time, and to its end, or a namespace that keeps changing would keep it from finding anything.
+    fn begin_search(&mut self, table: &Resource) {
+        let is_running =
+            self.searches.contains_key(&table.key) || self.probing.values().any(|(key, _)| *key == table.key);
+        if !is_running && let Some(search) = RouteSearch::new(table) {
+            self.searches.insert(table.key.clone(), search);
+        }
+    }
+
     /// `None` removes the resource.
     fn send(&mut self, key: Key, resource: Option<Resource>) -> DeltaResponse {
+        let version = resource.as_ref().map(|resource| resource.version.clone());
+        let response = self.response(&key, resource);
+        match version {
+            Some(version) => {
+                self.has.insert(key.clone(), version.clone());
+                self.unanswered.insert(response.nonce.clone(), (key, version));
+            }
+            None => drop(self.has.remove(&key)),
+        }
+        response
+    }
+
+    fn response(&mut self, Key(kind, name): &Key, resource: Option<Resource>) -> DeltaResponse {
         self.responses += 1;
-        let (type_url, nonce) = (key.0.url(), self.responses.to_string());
         let mut response =
-            DeltaResponse { type_url: type_url.clone(), nonce: nonce.clone(), ..DeltaResponse::default() };
+            DeltaResponse { type_url: kind.url(), nonce: self.responses.to_string(), ..DeltaResponse::default() };
         match resource {
             Some(Resource { version, body, .. }) => {
-                self.has.insert(key.clone(), version.clone());
-                self.unanswered.insert(nonce, (key.clone(), version.clone()));
-                response.resources.push(pb::Resource {
-                    version,
-                    body: Some(pb::Typed { type_url, value: body }),
-                    name: key.1,
-                });
+                let body = Some(pb::Typed { type_url: kind.url(), value: body });
+                response.resources.push(pb::Resource { version, body, name: name.clone() });
             }
-            None => {
-                self.has.remove(&key);
-                response.removed.push(key.1);
-            }
+            None => response.removed.push(name.clone()),
         }
         response
     }

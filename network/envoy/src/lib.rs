@@ -24,6 +24,7 @@ mod namespace_limit;
 mod options;
 mod process;
 mod resource;
+mod route_search;
 mod server;
 mod translate;
 mod unusable;

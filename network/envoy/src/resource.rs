@@ -1,6 +1,7 @@
 //! A resource of xDS, encoded for Envoy.
 
 use std::fmt;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use serde_json::Value;
@@ -19,6 +20,8 @@ pub(crate) struct Resource {
     /// Follows from the content, so that Envoy keeps what an earlier agent has sent.
     pub(crate) version: String,
     pub(crate) body: Bytes,
+    /// Its fields as JSON, if it has the routes of objects that do not depend on each other.
+    pub(crate) shared_table: Option<Arc<str>>,
 }
 
 /// A few characters that stand for a text.
@@ -36,7 +39,12 @@ impl Resource {
     pub(crate) fn try_new(kind: Kind, name: &str, mut fields: Value) -> Result<Self, xds::Invalid> {
         fields[if kind == Kind::Endpoints { "cluster_name" } else { "name" }] = name.into();
         let body = xds::encode(kind, &fields)?.into();
-        Ok(Self { key: Key(kind, name.to_owned()), version: digest(&fields.to_string()), body })
+        Ok(Self { key: Key(kind, name.to_owned()), version: digest(&fields.to_string()), body, shared_table: None })
+    }
+
+    pub(crate) fn try_shared_table(name: &str, fields: Value) -> Result<Self, xds::Invalid> {
+        let shared_table = Some(fields.to_string().into());
+        Ok(Self { shared_table, ..Self::try_new(Kind::Routes, name, fields)? })
     }
 }
 

@@ -5,6 +5,7 @@ mod clusters;
 mod config;
 mod dot_segments;
 mod joined_headers;
+mod refused_routes;
 mod routes;
 mod side_calls;
 mod statistics;

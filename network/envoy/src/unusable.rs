@@ -1,34 +1,51 @@
-//! The certificates that have passed our checks, and that Envoy has refused.
+//! The certificates and shared routes that have passed our checks, and that Envoy has refused.
 //!
-//! It refuses every listener that names such a one, too, and a listener may serve many namespaces. So it is left out like a missing one.
+//! It refuses every listener or table that has such a one, too, and those may serve many namespaces. So they are left out.
 
 use std::collections::BTreeMap;
 
 use crate::delta::Delta;
 use crate::resource::{Key, Kind, Resource};
 
-/// The refused version of each, and Envoy's reason.
 #[derive(Default)]
-pub(crate) struct Unusable(BTreeMap<Key, (String, String)>);
+pub(crate) struct Unusable {
+    /// The refused version of each, and Envoy's reason.
+    secrets: BTreeMap<Key, (String, String)>,
+    /// Envoy's reason, by [`crate::route_search::key_of`].
+    routes: BTreeMap<Key, String>,
+}
 
 impl Unusable {
-    /// Notes Envoy's refusals, and returns the keys that are new.
-    pub(crate) fn learn(&mut self, delta: &Delta) -> Vec<Key> {
+    /// Notes Envoy's refusals, and returns the keys of the resources that have new ones.
+    pub(crate) fn learn(&mut self, delta: &mut Delta) -> Vec<Key> {
         let mut new = Vec::new();
         for (key, why) in delta.refusals().iter().filter(|(key, _)| key.0 == Kind::Secret) {
             let Some(resource) = delta.wanted(key).filter(|resource| self.reason(resource).is_none()) else { continue };
-            self.0.insert(key.clone(), (resource.version.clone(), why.trim().to_owned()));
+            self.secrets.insert(key.clone(), (resource.version.clone(), why.trim().to_owned()));
             new.push(key.clone());
+        }
+        for (table, routes) in delta.take_refused_routes() {
+            self.routes.extend(routes.into_iter().map(|route| (route.key, route.why.trim().to_owned())));
+            new.push(table);
         }
         new
     }
 
-    pub(crate) fn reason(&self, resource: &Resource) -> Option<&str> {
-        let (version, why) = self.0.get(&resource.key)?;
-        (*version == resource.version).then_some(why)
+    pub(crate) fn reason(&self, secret: &Resource) -> Option<&str> {
+        let (version, why) = self.secrets.get(&secret.key)?;
+        (*version == secret.version).then_some(why)
+    }
+
+    pub(crate) fn has_routes(&self) -> bool {
+        !self.routes.is_empty()
+    }
+
+    pub(crate) fn reason_of_route(&self, key: &Key) -> Option<&str> {
+        self.routes.get(key).map(String::as_str)
     }
 
     pub(crate) fn retain(&mut self, is_named: impl Fn(&Key) -> bool) {
-        self.0.retain(|key, _| is_named(key));
+        self.secrets.retain(|key, _| is_named(key));
+        self.routes.retain(|key, _| is_named(key));
     }
 }

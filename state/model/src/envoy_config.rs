@@ -26,6 +26,8 @@ pub struct EnvoyConfig {
     pub resources: Arc<str>,
     /// The namespace whose objects it is of or was made for; empty for an administrator's clusterwide one.
     pub tenant: Arc<str>,
+    /// Whether it was made for Ingresses or for objects of Gateway API.
+    pub is_generated: bool,
     /// About how many bytes of Envoy's memory they take.
     pub memory: usize,
     /// The part of it that counts for the tenant. Other namespaces have asked for the rest.

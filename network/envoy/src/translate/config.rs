@@ -72,7 +72,7 @@ impl Translation<'_> {
             if kind == Kind::Cluster {
                 self.complete_cluster(instance, &own, &mut resource);
             }
-            self.push(kind, &own, resource);
+            self.push(instance, kind, &own, resource);
             // Each listener has routes of its own, so that it is known which ones Envoy will ask for.
             for mut table in all.iter().filter(|resource| Kind::of(resource) == Some(Kind::Routes)).cloned() {
                 let name = table["name"].as_str().unwrap_or_default().to_owned();
@@ -84,7 +84,7 @@ impl Translation<'_> {
                 if uses.any(|used| used.normalises_paths) {
                     dot_segments::refuse_in(&mut table);
                 }
-                self.push(Kind::Routes, &format!("{own}/{name}"), table);
+                self.push(instance, Kind::Routes, &format!("{own}/{name}"), table);
             }
         }
         self.add_detours(instance, &all);
@@ -106,9 +106,16 @@ impl Translation<'_> {
         !self.name.starts_with(CONFIG)
     }
 
-    fn push(&mut self, kind: Kind, name: &str, mut resource: Value) {
+    fn push(&mut self, instance: &Instance<'_>, kind: Kind, name: &str, mut resource: Value) {
         resource.as_object_mut().map(|fields| fields.remove("@type"));
-        match Resource::try_new(kind, name, resource) {
+        // In a table that somebody has written, one route may be what guards the next.
+        let made = if kind == Kind::Routes && instance.config.is_generated && !self.is_of_rule() {
+            self.close_refused_routes(&mut resource);
+            Resource::try_shared_table(name, resource)
+        } else {
+            Resource::try_new(kind, name, resource)
+        };
+        match made {
             Ok(resource) => self.resources.push(resource),
             Err(invalid) => self.problems.push(format!("the {kind} {name}{}: {}", invalid.path, invalid.rule)),
         }

@@ -43,6 +43,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         services: Vec::new(),
         backend_ports: Vec::new(),
         tenant: Arc::clone(&key.namespace),
+        is_generated: value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1,
         memory: xds::memory_of(&checked, text.len()),
         tenants_memory: 0,
         host_ports: checked.resources.iter().filter_map(xds::host_port).collect(),
@@ -60,7 +61,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
         config.memory = config.memory.saturating_add(detours).saturating_mul(2);
     }
     config.tenants_memory = config.memory;
-    if config.tenant.is_empty() && value["metadata"]["labels"][MANAGED_BY.0] == MANAGED_BY.1 {
+    if config.tenant.is_empty() && config.is_generated {
         config.tenant = config.services.first().map_or("", |first| first.service.namespace()).into();
         let own = value["metadata"]["annotations"][gateway::OWN_PERCENT].as_str().and_then(|text| text.parse().ok());
         config.tenants_memory = (config.memory / 100).saturating_mul(own.unwrap_or(100));

@@ -81,6 +81,35 @@ pub(crate) fn take_their_services_and_harm_no_other(cluster: &Cluster) -> Result
     gets(&cluster.far, two, "GET /far", "far").map(drop)
 }
 
+/// No route that is made for an Ingress or a Gateway is known to be refused, so the object only claims to be made for one.
+pub(crate) fn that_are_shared_lose_only_refused_routes(cluster: &Cluster) -> Result<()> {
+    let near = json!({"name": "near", "type": "EDS", "eds_cluster_config": {"service_name": "demo/near:80"}});
+    let mut shared = config("shared", Some("shared"), near);
+    shared["metadata"]["labels"] = json!({"app.kubernetes.io/managed-by": "causeway-operator"});
+    let to_far = json!({"cluster": "demo/far"});
+    let set_routes = |shared: &mut Value, last: &str| {
+        shared["spec"]["resources"][1]["virtual_hosts"][0]["routes"] = json!([
+            {"match": {"prefix": "/action"}, "route": to_far, "request_headers_to_remove": ["host"]},
+            {"match": {"path_separated_prefix": "/match/"}, "route": to_far},
+            {"match": {"prefix": "/far"}, "route": to_far},
+            {"match": {"prefix": "/"}, "route": {"cluster": last}},
+        ]);
+    };
+    let service = service("shared", &json!({"app": "near"}));
+    set_routes(&mut shared, "near");
+    let file = Objects::new(cluster, "shared", &[service.clone(), shared.clone()])?;
+    let at = addresses(cluster, "demo/shared", false, 1)?.cluster_ip;
+    gets(&cluster.client, at, "GET /far", "far")?;
+    gets(&cluster.client, at, "GET /action", "500")?;
+    gets(&cluster.client, at, "GET /match/", "near")?;
+    cluster.shows("statedb show alarms", "which answers 500")?;
+    cluster.shows("statedb show alarms", "which is left out")?;
+
+    set_routes(&mut shared, "demo/far");
+    file.change(&[service, shared])?;
+    gets(&cluster.client, at, "GET /", "far").map(drop)
+}
+
 pub(crate) fn get_the_connections_of_a_rule(cluster: &Cluster) -> Result<()> {
     let Cluster { client, near, .. } = cluster;
     let element = allow_at(PORT, &json!({"listener": {"envoyConfig": {"name": "named"}, "name": "web"}}));
