@@ -96,6 +96,7 @@ fn strict_mode_has_no_clear_phase() {
 #[test]
 fn wireguard_follows_its_options_during_an_outage() {
     Steps::on(|| Cluster::start(&["--enable-ipv4-masquerade"]))
+        .stage_mut("a blocked node in the beginning", faults::a_blocked_node_is_not_clear_in_the_beginning)
         .stage_mut("an exception and a range that are removed", faults::options_apply_though_a_cluster_cannot_be_read)
         .run();
 }
@@ -134,6 +135,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("a clear source port", ways::a_clear_source_port_opens_nothing)
         .in_both_families("fragments that are dropped", ways::no_fragment_of_a_dropped_datagram_leaves)
         .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
+        .step("a VPN", faults::a_vpn_that_may_loop_is_named)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();
 }

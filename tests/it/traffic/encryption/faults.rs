@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use serde_json::Value;
+use serde_json::{Value, json};
 use testbed::demo::SETTLE;
 use testbed::{Mesh, Wiretap, wait_until};
 
@@ -169,4 +169,51 @@ pub(super) fn options_apply_though_a_cluster_cannot_be_read(cluster: &mut Cluste
     wait_until("the other node is blocked", SETTLE * 2, || cluster.client.is_dropped(far, Reason::Unencrypted))?;
     wait_until("the range is open", SETTLE, || cluster.client.exchange(outside).map(drop))?;
     Ok(std::fs::remove_file(unreadable)?)
+}
+
+/// Regression: until all clusters were read, a node that no option lets be clear counted as one that is not known yet.
+pub(super) fn a_blocked_node_is_not_clear_in_the_beginning(cluster: &mut Cluster) -> Result<()> {
+    const KEY: &str = "cilium/state/nodes/v1/east/damaged";
+    let outside = cluster.outside.at(false, PORT);
+    let plain = cluster.mesh.agents["east-1"].command_line().to_vec();
+    let unreadable = cluster.mesh.plan.clusters[0].mesh.join("gone");
+    std::fs::write(&unreadable, "endpoints: [http://127.0.0.1:1]")?;
+    let flags = ["--enable-wireguard", "--encryption-clear-clusters=east"].map(str::to_owned);
+    cluster.mesh.agents.get_mut("east-1").context("an agent")?.stop()?;
+    cluster.mesh.restart_agent_as("east-1", [&plain[..], &flags].concat())?;
+    wait_for_states(&cluster.mesh, &["east-1"], &["clear"])?;
+    cluster.client.connect(outside)?.echo().context("control")?;
+
+    let addresses = json!([{"Type": "InternalIP", "IP": outside.ip()}]);
+    let record = json!({"Name": "damaged", "Cluster": "east", "ClusterID": 1, "IPAddresses": addresses, "WireguardPubKey": "short"});
+    cluster.mesh.stores["east"].etcdctl(&["put", KEY, &record.to_string()])?;
+    wait_for_states(&cluster.mesh, &["east-1"], &["blocked", "clear"])?;
+    wait_until("nothing goes there", SETTLE, || cluster.client.is_dropped(outside, Reason::Unencrypted))?;
+
+    cluster.mesh.stores["east"].etcdctl(&["del", KEY])?;
+    std::fs::remove_file(unreadable)?;
+    cluster.mesh.agents.get_mut("east-1").context("an agent")?.stop()?;
+    cluster.mesh.restart_agent_as("east-1", plain)?;
+    cluster.mesh.wait_ready(&cluster.mesh.node("east-1")?.clone())
+}
+
+pub(super) fn a_vpn_that_may_loop_is_named(cluster: &Cluster) -> Result<()> {
+    const EXTERNAL: &str = "192.168.240.113";
+    let [node, other] = &cluster.nodes;
+    let manifests = cluster.mesh.manifests("east")?;
+    other.run(&format!("ip address add {EXTERNAL}/24 dev eth0"))?;
+    let status = json!({"addresses": [{"type": "ExternalIP", "address": EXTERNAL}]});
+    let object = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "east-2"}, "status": status});
+    manifests.write("external.json", &object.to_string())?;
+    node.run(&format!("ip tuntap add vpn mode tun; ip address add {}/32 dev vpn", node.ip(false)))?;
+    shows(&cluster.mesh, "east-1", &format!("on the tunnel vpn. If that sends to {EXTERNAL}"))?;
+
+    node.run("ip link del vpn")?;
+    wait_until("the alarm ends with the tunnel", SETTLE, || {
+        let alarms = cluster.causeway("statedb show alarms")?;
+        ensure!(!alarms.contains("encryption/loop"), "{alarms}");
+        Ok(())
+    })?;
+    manifests.remove("external.json")?;
+    other.run(&format!("ip address del {EXTERNAL}/24 dev eth0")).map(drop)
 }
