@@ -6,7 +6,7 @@ use crate::{
     load::set_cell,
     pins, plan,
 };
-use ebpf_abi::{Addr6, ConfigCell, Listed, LpmKey, Mark, Plain, maps};
+use ebpf_abi::{Addr6, ConfigCell, Counter, Listed, LpmKey, Mark, Plain, Reason, maps, metric_index};
 use model::Prefix;
 use std::{
     collections::BTreeMap,
@@ -120,6 +120,21 @@ impl Maps {
         let rows: Vec<_> = rows.iter().map(|(ip, peer)| (key(ip), peer.as_bytes().to_vec())).collect();
         self.kernel.delete(MapId::EncryptionPeers, &gone.iter().map(key).collect::<Vec<_>>())?;
         self.kernel.update(MapId::EncryptionPeers, &rows)
+    }
+
+    /// How many packets the programs have dropped for being clear.
+    ///
+    /// # Errors
+    /// As above.
+    pub fn dropped(&mut self) -> Result<u64, KernelError> {
+        let mut total = 0;
+        for direction in 0..4 {
+            let cells =
+                self.kernel.per_cpu(MapId::Metrics, metric_index(Reason::UNENCRYPTED.0, direction).as_bytes())?;
+            total +=
+                cells.iter().filter_map(|cell| Counter::from_bytes(cell)).map(|counter| counter.packets).sum::<u64>();
+        }
+        Ok(total)
     }
 
     /// The ranges in which pods reach only known nodes.

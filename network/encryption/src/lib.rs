@@ -23,6 +23,7 @@ mod pools;
 mod published;
 mod reconciler;
 mod removals;
+mod steady_drops;
 mod store_ports;
 mod wireguard;
 

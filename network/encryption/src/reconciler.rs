@@ -22,6 +22,7 @@ use crate::kernel_rows::KernelRows;
 use crate::obstacle::Obstacle;
 use crate::peer::{Limits, Peer};
 use crate::removals::Removals;
+use crate::steady_drops::SteadyDrops;
 use crate::store_ports::{self, StorePorts};
 use crate::wireguard::Wireguard;
 use crate::{Config, Published, floating, pools};
@@ -66,6 +67,7 @@ pub(crate) struct Reconciler {
     own_tunnel: Option<String>,
     floating: Vec<FloatingAddress>,
     guard: Guard,
+    drops: SteadyDrops,
     rows: KernelRows<IpAddr, EncryptionPeer>,
     ranges: KernelRows<EncryptedRange, RangeOrigin>,
     own: Arc<Node>,
@@ -101,6 +103,7 @@ impl Reconciler {
             method,
             maps,
             guard: Guard::default(),
+            drops: SteadyDrops::default(),
             rows: KernelRows::default(),
             ranges: KernelRows::default(),
             peers: Vec::new(),
@@ -198,6 +201,7 @@ impl Reconciler {
             let steps = self.rows.steps(&rows, is_complete);
             self.maps.change_peers(&steps.put, &steps.delete)?;
         }
+        self.drops.read(self.maps.dropped()?, now);
         self.compared = compared.or(Some(now));
         Ok(())
     }

@@ -9,12 +9,16 @@ use netlink_packet_core::NetlinkBuffer;
 use netlink_sys::protocols::{NETLINK_ROUTE, NETLINK_XFRM};
 use netlink_sys::{Socket, SocketAddr};
 
-// From linux/rtnetlink.h: the addresses, routes and rules of both families.
-const ROUTE_GROUPS: &[u32] = &[5, 7, 8, 9, 11, 19];
+// From linux/rtnetlink.h: the links, and the addresses, routes and rules of both families.
+const ROUTE_GROUPS: &[u32] = &[1, 5, 7, 8, 9, 11, 19];
 const ADDRESS_CHANGES: [u16; 2] = [20, 21];
 /// In the header of an address. Each pod's device has one whose scope is not this.
 const GLOBAL_SCOPE: u8 = 0;
 const SCOPE_OFFSET: usize = 3;
+const NEW_LINK: u16 = 16;
+/// In the header of a link: the type of those without a link layer, such as ours.
+const NO_LINK_LAYER: [u8; 2] = 0xfffe_u16.to_ne_bytes();
+const LINK_TYPE: std::ops::Range<usize> = 2..4;
 const DELETE_ROUTE: u16 = 25;
 const DELETE_RULE: u16 = 33;
 /// What a route's header has in place of a table above 255, such as ours.
@@ -75,6 +79,8 @@ fn has_any(socket: &Socket, counts: fn(u16, &[u8]) -> bool) -> bool {
 fn changes_routing(number: u16, payload: &[u8]) -> bool {
     match number {
         DELETE_RULE => true,
+        // The routes of IPv4 go without a message when their link goes down.
+        NEW_LINK => payload.get(LINK_TYPE) == Some(&NO_LINK_LAYER),
         DELETE_ROUTE => payload.get(TABLE_OFFSET) == Some(&WIDE_TABLE),
         _ => ADDRESS_CHANGES.contains(&number) && payload.get(SCOPE_OFFSET) == Some(&GLOBAL_SCOPE),
     }

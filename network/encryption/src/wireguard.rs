@@ -8,6 +8,7 @@ mod plan;
 mod rotation;
 mod routes;
 mod sources;
+mod strays;
 mod userspace;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -71,7 +72,7 @@ impl Wireguard {
         Ok(wireguard)
     }
 
-    /// Makes the devices if they are missing, and reads them if `compares` or a handshake is expected.
+    /// Makes the devices if they are missing, and reads them if `compares` or something is expected of a peer.
     pub(crate) fn read(&mut self, config: &Config, maps: &mut Maps, compares: bool, now: Instant) -> Result<()> {
         let mut netlink = Netlink::open()?;
         let before = self.indexes();
@@ -84,8 +85,10 @@ impl Wireguard {
             self.routes.read(&mut netlink)?;
         }
         for (device, key) in self.devices.iter_mut().zip(&self.keys.private) {
-            if compares || device.expects_handshake(now) {
-                device.read(key, now).with_context(|| format!("read {}", device.name))?;
+            if compares || device.expects_news(now) {
+                let what =
+                    |device: &Device| format!("set up {}, which needs the UDP port {}", device.name, device.port);
+                device.read(key, now).with_context(|| what(device))?;
             }
         }
         Ok(())

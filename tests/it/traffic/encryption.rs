@@ -70,6 +70,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
         .in_both_families("forged packets", ways::forged_packets_are_dropped)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
+        .step("an uplink that fails", faults::peers_return_from_an_uplink_that_fails)
         .step("a key that cannot be saved", keys::a_rotation_that_cannot_save_fails)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
         .step("priority", the_program_goes_before_other_work)
@@ -135,6 +136,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("a clear source port", ways::a_clear_source_port_opens_nothing)
         .in_both_families("fragments that are dropped", ways::no_fragment_of_a_dropped_datagram_leaves)
         .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
+        .step("a node as a router", faults::a_node_passes_on_the_wireguard_of_others)
         .step("a VPN", faults::a_vpn_that_may_loop_is_named)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)
         .run();

@@ -74,6 +74,12 @@ impl Reconciler {
         Some(Alarm::notice("encryption/pool", text))
     }
 
+    fn steady_drops(&self) -> Option<Alarm> {
+        let text = "for over a minute this node has dropped packets because they were not encrypted: `causeway monitor --type drop` \
+                    shows them, and docs/encryption.md says what does not work with encryption";
+        self.drops.go_on().then(|| Alarm::notice("encryption/drops", text))
+    }
+
     /// What an operator should know. None of it is a reason to restart the agent.
     pub(crate) fn notices(&self, now: Instant) -> Vec<Alarm> {
         let notice = |name: &str, peers: Vec<&Peer>, text: &str| {
@@ -127,6 +133,7 @@ impl Reconciler {
         notices.push(self.uncovered_address());
         notices.push(self.possible_loop());
         notices.push(self.unknown_pool());
+        notices.push(self.steady_drops());
         notices.into_iter().flatten().collect()
     }
 }

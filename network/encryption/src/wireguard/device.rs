@@ -11,6 +11,7 @@ use netlink::{LinkKind, Netlink};
 
 use super::key::{PrivateKey, PublicKey};
 use super::lapses::Lapses;
+use super::strays::Strays;
 use super::{Allowed, kernel, userspace};
 use crate::Config;
 use crate::kernel_rows::KernelRows;
@@ -68,13 +69,14 @@ pub(super) struct View<'a> {
 pub(super) struct Device {
     pub(super) name: &'static str,
     pub(super) index: u32,
-    port: u16,
+    pub(super) port: u16,
     folder: PathBuf,
     program: Option<userspace::Program>,
     peers: KernelRows<PublicKey, PeerConfig>,
     /// Of the peers that have had one.
     handshakes: BTreeMap<PublicKey, i64>,
     pub(super) lapses: Lapses,
+    strays: Strays,
     next_reading: Option<Instant>,
 }
 
@@ -86,9 +88,9 @@ impl View<'_> {
 
 impl Device {
     pub(super) fn new(name: &'static str, port: u16, config: &Config) -> Self {
-        let (peers, handshakes, lapses) = Default::default();
+        let (peers, handshakes, lapses, strays) = Default::default();
         let folder = config.state_dir.join("wireguard");
-        Self { name, index: 0, port, folder, program: None, peers, handshakes, lapses, next_reading: None }
+        Self { name, index: 0, port, folder, program: None, peers, handshakes, lapses, strays, next_reading: None }
     }
 
     pub(super) fn view(&self) -> View<'_> {
@@ -133,9 +135,9 @@ impl Device {
         Ok(())
     }
 
-    pub(super) fn expects_handshake(&self, now: Instant) -> bool {
-        let lacks_one = self.handshakes.len() < self.peers.rows.len() || self.lapses.has_any();
-        lacks_one && self.next_reading.is_none_or(|at| now >= at)
+    pub(super) fn expects_news(&self, now: Instant) -> bool {
+        let lacks_handshake = self.handshakes.len() < self.peers.rows.len() || self.lapses.has_any();
+        (lacks_handshake || self.strays.has_any()) && self.next_reading.is_none_or(|at| now >= at)
     }
 
     pub(super) fn get(&self) -> Result<State> {
@@ -162,9 +164,12 @@ impl Device {
         self.handshakes = state.peers.iter().map(|(key, peer)| (*key, peer.handshake)).filter(|it| it.1 > 0).collect();
         let seconds = runtime::wall().duration_since(std::time::UNIX_EPOCH).unwrap_or_default().as_secs();
         self.lapses.read(&state.peers, seconds.cast_signed());
-        // A peer's endpoint follows its packets, for example behind NAT. It is set again only if its node says another.
+        let recorded = |key: &PublicKey| self.peers.rows.get(key).and_then(|known| known.endpoint);
+        let roamed = state.peers.iter().filter(|(key, peer)| recorded(key) != peer.config.endpoint);
+        self.strays.read(roamed, now);
+        // A peer's endpoint follows its packets. It is set again only if its node says another, or if it does not answer.
         let config = |(key, peer): (PublicKey, PeerState)| {
-            let known = self.peers.rows.get(&key).and_then(|known| known.endpoint);
+            let known = recorded(&key).filter(|_| !self.strays.is_lost(&key, now));
             (key, PeerConfig { endpoint: known.or(peer.config.endpoint), ..peer.config })
         };
         let peers = state.peers.into_iter().map(config).collect();

@@ -7,7 +7,7 @@ use std::net::IpAddr;
 use std::ops::RangeInclusive;
 
 use anyhow::Result;
-use datapath::encryption::{ENCRYPTED_MARK, Protected};
+use datapath::encryption::{ENCRYPTED_MARK, Protected, WIREGUARD_PORTS};
 use ipnet::{IpNet, Ipv4Net, Ipv6Net};
 use netlink::{Netlink, NextHop, Rule, RuleTarget};
 
@@ -180,6 +180,13 @@ fn rules(config: &Config, round: &Round<'_>, filters_arp: bool) -> Vec<Rule> {
                 rules.extend(both_ways(port, rule(2, RuleTarget::Table(table))));
                 rules.extend(both_ways(port, rule(3, RuleTarget::Goto(*PRIORITIES.end()))));
             }
+            // This node may be the router between two others.
+            rules.extend(WIREGUARD_PORTS.map(Some).map(|port| Rule {
+                protocol: Some(UDP),
+                source_port: port,
+                destination_port: port,
+                ..rule(3, RuleTarget::Goto(*PRIORITIES.end()))
+            }));
             let to_hosts = rule(4, RuleTarget::Table(HOSTS));
             if filters_arp && !is_ipv6 {
                 // The filter's lookup has no protocol, and no rule can ask for that.

@@ -84,7 +84,9 @@ pub(super) fn a_clone_is_never_reached_in_the_clear(cluster: &mut Cluster) -> Re
 /// Regression: the pods were cut off for up to a minute.
 pub(super) fn a_deleted_rule_comes_back(cluster: &Cluster) -> Result<()> {
     let node = &cluster.nodes[0];
-    for damage in ["ip rule del priority 90", "ip route flush table 2054"] {
+    node.run("sysctl -qw net.ipv6.route.skip_notify_on_dev_down=1")?;
+    let without_message = "ip link set causeway_wg0 down; ip link set causeway_wg0 up";
+    for damage in ["ip rule del priority 90", "ip route flush table 2054", without_message] {
         node.run(damage)?;
         pods_talk(cluster, SETTLE).context(damage)?;
     }
@@ -216,4 +218,43 @@ pub(super) fn a_vpn_that_may_loop_is_named(cluster: &Cluster) -> Result<()> {
     })?;
     manifests.remove("external.json")?;
     other.run(&format!("ip address del {EXTERNAL}/24 dev eth0")).map(drop)
+}
+
+/// Regression: both nodes kept sending to the addresses of an uplink that had failed.
+pub(super) fn peers_return_from_an_uplink_that_fails(cluster: &Cluster) -> Result<()> {
+    let [first, second] = &cluster.nodes;
+    let sides = [(first, "198.51.100.1", second), (second, "198.51.100.2", first)];
+    // Each takes the other's packets as if they came from there. Nothing leads back.
+    for (node, seen, other) in sides {
+        let rule = format!("ip saddr {} udp dport 51871 ip saddr set {seen}", other.ip(false));
+        node.run(&format!("nft 'table ip roam {{ chain in {{ type filter hook input priority 0; }}; }}'"))?;
+        node.run(&format!("ip route add {seen} dev eth0; nft 'add rule ip roam in {rule}'"))?;
+        let rule = format!("ip daddr {seen} ip daddr set {}", other.ip(false));
+        node.run(&format!("nft 'table ip roam {{ chain out {{ type route hook output priority 0; {rule}; }}; }}'"))?;
+    }
+    pods_talk(cluster, SETTLE)?;
+    for node in NODES {
+        let status = super::status(&cluster.mesh, node)?.to_string();
+        ensure!(status.contains("198.51.100."), "{node} has not roamed: {status}");
+    }
+    cluster.nodes.iter().try_for_each(|node| node.run("nft flush chain ip roam out").map(drop))?;
+    // The rule stands for any change that makes the agent read its device, as it does each minute.
+    let tidy = |seen| {
+        format!("nft delete table ip roam; ip route del {seen}; ip rule add priority 9 table 9; ip rule del priority 9")
+    };
+    sides.into_iter().try_for_each(|(node, seen, _)| node.run(&tidy(seen)).map(drop))?;
+    cluster.client.gets_no_answer(cluster.far.at(false, PORT)).context("control")?;
+    pods_talk(cluster, SETTLE * 3)
+}
+
+/// Regression: the node in between encrypted their WireGuard once more, and the receiver refused that source.
+pub(super) fn a_node_passes_on_the_wireguard_of_others(cluster: &Cluster) -> Result<()> {
+    let (node, to) = (&cluster.nodes[0], cluster.nodes[1].ip(false));
+    for (port, device) in [(51870, "causeway_wg0"), (51871, "eth0"), (51872, "eth0")] {
+        let from = cluster.outside.ip(false);
+        let route =
+            node.run(&format!("ip route get {to} from {from} iif eth0 ipproto udp sport {port} dport {port}"))?;
+        ensure!(route.contains(&format!("dev {device}")), "{route}");
+    }
+    Ok(())
 }
