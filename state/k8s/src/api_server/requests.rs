@@ -108,7 +108,7 @@ impl Connection {
         format: &str,
         body: Option<&Value>,
     ) -> Result<Value, RequestError> {
-        let body = body.map(Value::to_string).unwrap_or_default().into_bytes();
+        let body = body.map(as_json_and_yaml).unwrap_or_default().into_bytes();
         let request = Request::builder().method(method).uri(path).header(header::CONTENT_TYPE, format).body(body);
         self.request(request.map_err(kube::Error::HttpError)?).await
     }
@@ -134,4 +134,19 @@ impl Connection {
         }
         Ok(answer.map_err(|_| RequestError::Timeout)??)
     }
+}
+
+/// The API server reads an apply as YAML, which refuses some letters that JSON has as they are, and takes others for line breaks.
+fn as_json_and_yaml(value: &Value) -> String {
+    let is_special =
+        |letter| matches!(letter, '\u{7f}'..='\u{9f}' | '\u{2028}' | '\u{2029}' | '\u{feff}' | '\u{fffe}' | '\u{ffff}');
+    let mut text = String::new();
+    for letter in value.to_string().chars() {
+        if is_special(letter) {
+            text += &format!("\\u{:04x}", u32::from(letter));
+        } else {
+            text.push(letter);
+        }
+    }
+    text
 }
