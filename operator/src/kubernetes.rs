@@ -79,14 +79,12 @@ pub(crate) fn start(
             let (node_writer, node_writes) = statedb::table();
             let (balancer_writer, balancer_writes) = statedb::table();
             let (mesh_writer, mesh_writes) = statedb::table();
-            let (ingress_writer, ingress_writes) = statedb::table();
             let (route_writer, route_writes) = statedb::table();
             let (bgp_writer, bgp_writes) = statedb::table();
             tokio::select! {
                 () = bgp::run(&connection, &options.bgp, &tables.traffic_objects.read, &alarms, bgp_writer), if options.bgp.enable_bgp_control_plane => {}
                 () = write::reconcile("bgp", connection.clone(), bgp_writes, alarms.clone()) => {}
-                () = routing::run(&connection, &gateway, &options.k8s_namespace, &tables, [ingress_writer, route_writer]), if gateway.uses_configs() => {}
-                () = write::reconcile("ingresses", connection.clone(), ingress_writes, alarms.clone()) => {}
+                () = routing::run(&connection, &gateway, &options.k8s_namespace, &tables, route_writer), if gateway.uses_configs() => {}
                 () = write::reconcile("gateway-api", connection.clone(), route_writes, alarms.clone()) => {}
                 () = multi_cluster::run(connection.clone(), &mesh, &tables, mesh_writer), if mesh.imports || mesh.global_slices => {}
                 () = write::reconcile("mesh-services", connection.clone(), mesh_writes, alarms.clone()) => {}

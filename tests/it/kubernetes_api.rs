@@ -133,6 +133,7 @@ fn the_operator_writes_the_status_of_gateways_and_routes() {
     with_gateways(folder.path(), 1)
         .stage_mut("a shop", gateways::a_shop_opens)
         .step_mut("status", gateways::status_follows_the_objects_and_spares_other_controllers)
+        .step_mut("objects that cannot be written", gateways::no_route_freezes_its_gateway)
         .run();
 }
 

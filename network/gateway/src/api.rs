@@ -60,6 +60,10 @@ pub trait Lookup {
     fn authorities(&self, config_map: &SecretName) -> Result<String, String>;
     /// Addresses or host names of a Gateway's load balancer; of the nodes if there is none. `None` if nobody knows them here.
     fn addresses(&self, balancer: Option<&ServiceName>) -> Option<Vec<String>>;
+    /// Why an object of the Gateway `NAMESPACE/NAME` cannot be written.
+    fn write_failure(&self, _gateway: &str) -> Option<&str> {
+        None
+    }
 }
 
 /// For [`Lookup::check_certificate`].

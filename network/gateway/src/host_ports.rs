@@ -11,7 +11,7 @@ use crate::{Options, api};
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Held {
     port: u16,
-    object: String,
+    pub(crate) object: String,
     /// The value of [`api::OWNER`].
     pub(crate) gateway: Option<String>,
 }
@@ -35,6 +35,10 @@ struct Claim {
 
 impl Held {
     pub(crate) fn by(object: &Value) -> Option<Self> {
+        // Anybody with a namespace can write one there that looks like ours.
+        if !object["metadata"]["namespace"].is_null() {
+            return None;
+        }
         Some(Self {
             port: xds::host_port(&object["spec"]["resources"][0])?,
             object: object["metadata"]["name"].as_str()?.to_owned(),
@@ -67,7 +71,15 @@ impl<'a> HostPorts<'a> {
 
     /// The objects of this Gateway stay as they are, and so listen where they did.
     pub(crate) fn keep(&mut self, gateway: &str, who: &str) {
-        for held in self.held.iter().filter(|held| held.gateway.as_deref() == Some(gateway)) {
+        self.keep_those(|held| held.gateway.as_deref() == Some(gateway), who);
+    }
+
+    pub(crate) fn keep_object(&mut self, object: &str, who: &str) {
+        self.keep_those(|held| held.object == object, who);
+    }
+
+    fn keep_those(&mut self, stays: impl Fn(&Held) -> bool, who: &str) {
+        for held in self.held.iter().filter(|held| stays(held)) {
             self.add(held.port, Claim { is_new: false, created: String::new(), who: who.to_owned() });
         }
     }

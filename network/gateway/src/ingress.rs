@@ -5,6 +5,7 @@ mod fill;
 mod hosts;
 mod owners;
 mod room;
+mod shared;
 mod spellings;
 
 use std::sync::Arc;
@@ -16,17 +17,17 @@ use self::closed_paths::ClosedPaths;
 use self::fill::fill;
 use self::hosts::{Hosts, Tls};
 pub use self::owners::Holders;
-use self::owners::Owners;
+use self::shared::Shared;
 use crate::host_ports::HostPorts;
 use crate::listener::Settings;
 use crate::options::words;
 use crate::{Options, Plan, Problem, Served, objects};
 
 const NAME: &str = "cilium-ingress";
+/// Who has the port of that object, in messages.
+const SHARED: &str = "the shared Ingresses";
 /// Cilium's default for an Ingress of its own on the host's network.
 const HOST_PORT: u16 = 8080;
-const NO_ROOM: &str =
-    "it is not served, because the shared object, or its namespace's part of it, is full: make it dedicated";
 
 /// Where two Ingresses want the same, the older one gets it.
 pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports: &mut HostPorts<'_>) {
@@ -39,10 +40,22 @@ pub(crate) fn claim_host_ports(ingresses: &[&Ingress], options: &Options, ports:
     }
 }
 
+/// The clusterwide object of an Ingress that is refused stays as it is, and so listens where it did.
+pub(crate) fn keep_refused(plan: &mut Plan, ports: &mut HostPorts<'_>) {
+    for ingress in plan.holders.iter().flat_map(Holders::refused) {
+        let object = clusterwide_name(ingress);
+        ports.keep_object(&object, &format!("the Ingress {}/{}", ingress.namespace, ingress.name));
+        plan.kept_objects.insert(object);
+    }
+    if plan.holders.as_ref().is_some_and(Holders::has_refused_holder) {
+        ports.keep_object(NAME, SHARED);
+    }
+}
+
 /// Also returns who asks for it.
 fn host_port(ingress: &Ingress, options: &Options) -> (u16, String) {
     match is_shared(ingress, options) {
-        true => (options.ingress_hostnetwork_shared_listener_port, "the shared Ingresses".to_owned()),
+        true => (options.ingress_hostnetwork_shared_listener_port, SHARED.to_owned()),
         false => (
             ingress.settings.host_port.unwrap_or(HOST_PORT),
             format!("the Ingress {}/{}", ingress.namespace, ingress.name),
@@ -73,9 +86,35 @@ pub(crate) fn add(
     ports: &HostPorts<'_>,
 ) {
     ingresses.sort_by_key(|it| (&it.created, &it.namespace, &it.name));
-    let is_on_host = options.ingress_hostnetwork_enabled;
-    let empty = |host_port| Hosts {
-        host_port: is_on_host.then_some(host_port),
+    let closed = ClosedPaths::of(&ingresses, options);
+    ingresses.retain(|ingress| port_problem(ingress, options, ports).map(|it| plan.problems.push(it)).is_none());
+    let (shared, dedicated): (Vec<_>, Vec<_>) = ingresses.into_iter().partition(|it| is_shared(it, options));
+    for ingress in dedicated {
+        let mut own = no_hosts(ingress.settings.host_port.unwrap_or(HOST_PORT), options);
+        let problems = fill(&mut own, ingress, &closed, options);
+        plan.problems.extend(problems.into_iter().map(|message| Problem::of(ingress, message)));
+        let service = add_dedicated(plan, ingress, &own, options);
+        plan.served.push(served(ingress, service, options));
+    }
+    let earlier = plan.holders.take();
+    plan.holders = earlier.as_ref().map(|_| Holders::default());
+    let has_holders = earlier.as_ref().is_some_and(Holders::has_refused_holder);
+    let service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
+    let Some(service) = service.filter(|_| has_holders || !shared.is_empty()) else { return };
+    let made =
+        Shared { ingresses: shared, closed: &closed, holders: earlier.as_ref(), service: &service, options }.make();
+    plan.served.extend(made.served.iter().map(|ingress| served(ingress, Some(service.clone()), options)));
+    plan.problems.extend(made.problems);
+    plan.holders = made.holders;
+    plan.objects.push(made.object.into());
+    plan.objects.push(objects::placeholder(&service).into());
+    let kind = if options.ingress_hostnetwork_enabled { "ClusterIP" } else { "LoadBalancer" };
+    plan.shared_service = Some(objects::service(&service, kind, [None; 2]));
+}
+
+fn no_hosts(host_port: u16, options: &Options) -> Hosts {
+    Hosts {
+        host_port: options.ingress_hostnetwork_enabled.then_some(host_port),
         settings: Settings {
             expects_proxy_protocol: options.enable_ingress_proxy_protocol,
             trusted_hops: options.ingress_default_xff_num_trusted_hops,
@@ -84,62 +123,14 @@ pub(crate) fn add(
             ..Settings::default()
         },
         ..Hosts::default()
-    };
-    let is_shared = |ingress: &Ingress| is_shared(ingress, options);
-    let closed = ClosedPaths::of(&ingresses, options);
-    ingresses.retain(|ingress| port_problem(ingress, options, ports).map(|it| plan.problems.push(it)).is_none());
-    let mut shared =
-        ingresses.iter().any(|it| is_shared(it)).then(|| empty(options.ingress_hostnetwork_shared_listener_port));
-    let shared_service = ServiceName::try_new(own_namespace, &options.ingress_shared_lb_service_name).ok();
-    let all_shared: Vec<&Ingress> = ingresses.iter().copied().filter(|ingress| is_shared(ingress)).collect();
-    let left_out = room::left_out(&all_shared, &closed, options);
-    let has_room = |ingress: &Ingress| !left_out.contains(&(&*ingress.namespace, &*ingress.name));
-    let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
-    let mut owners = Owners::new(&all_shared, plan.holders.as_ref());
-    for ingress in ingresses {
-        let (namespace, name) = (Arc::clone(&ingress.namespace), Arc::clone(&ingress.name));
-        let problem = |message| Problem::of(ingress, message);
-        let service = if let Some(shared) = shared.as_mut().filter(|_| is_shared(ingress)) {
-            // Also without room, or filling the object would be a way to take a host.
-            let taken = owners.claim(ingress);
-            if !has_room(ingress) {
-                plan.problems.push(problem(NO_ROOM.to_owned()));
-                continue;
-            }
-            plan.problems.extend(taken.iter().map(|(host, owner)| problem(owners::problem(host, owner, is_enforced))));
-            let rest =
-                (is_enforced && !taken.is_empty()).then(|| owners::without(ingress, |host| taken.contains_key(host)));
-            plan.problems
-                .extend(fill(shared, rest.as_ref().unwrap_or(ingress), &closed, options).into_iter().map(problem));
-            shared_service.clone()
-        } else {
-            let mut own = empty(ingress.settings.host_port.unwrap_or(HOST_PORT));
-            plan.problems.extend(fill(&mut own, ingress, &closed, options).into_iter().map(problem));
-            add_dedicated(plan, ingress, &own, options)
-        };
-        plan.served.push(Served { namespace, name, service: service.filter(|_| !is_on_host) });
     }
-    plan.holders = plan.holders.take().map(|_| owners.holders(has_room));
-    if let Some((mut shared, service)) = shared.zip(shared_service) {
-        if is_enforced {
-            let certificates = fill::certificates(all_shared.iter().copied().filter(|it| has_room(it)), options);
-            owners.keep_own_certificates(&mut shared, &certificates, has_room);
-            owners.keep_from_passthrough(&mut shared, has_room);
-            owners.close_those_without_room(&mut shared, has_room);
-        }
-        let mut object =
-            config(&EnvoyConfigName { namespace: "".into(), name: NAME.into() }, &shared, &service, options);
-        // Each namespace has had its own limit, and none may close the object for all.
-        if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
-            object["metadata"]["annotations"][crate::OWN_PERCENT] = "0".into();
-        }
-        if let Some(holders) = plan.holders.as_ref().filter(|_| is_enforced) {
-            holders.note_in(&mut object);
-        }
-        plan.objects.push(object.into());
-        plan.objects.push(objects::placeholder(&service).into());
-        plan.shared_service =
-            Some(objects::service(&service, if is_on_host { "ClusterIP" } else { "LoadBalancer" }, [None; 2]));
+}
+
+fn served(ingress: &Ingress, service: Option<ServiceName>, options: &Options) -> Served {
+    Served {
+        namespace: Arc::clone(&ingress.namespace),
+        name: Arc::clone(&ingress.name),
+        service: service.filter(|_| !options.ingress_hostnetwork_enabled),
     }
 }
 

@@ -51,11 +51,15 @@ pub fn plan<'a>(
     held.extend(plan.holders.iter_mut().flat_map(|holders| std::mem::take(&mut holders.ports)));
     let mut of_ingresses = HostPorts::new(&held, plan.holders.is_some(), options);
     let mut apart = of_ingresses.clone();
+    ingress::keep_refused(&mut plan, &mut of_ingresses);
     ingress::claim_host_ports(&ingresses, options, &mut of_ingresses);
     let gateways_ports = if host_ports::are_shared(options) { &mut of_ingresses } else { &mut apart };
     api::add(&mut plan, of_gateways, lookup, &options.api, gateways_ports);
     ingress::add(&mut plan, ingresses, options, own_namespace, &of_ingresses);
-    held.retain(|port| port.gateway.as_ref().is_some_and(|gateway| plan.kept.contains(gateway)));
+    held.retain(|port| {
+        plan.kept_objects.contains(&port.object)
+            || port.gateway.as_ref().is_some_and(|gateway| plan.kept.contains(gateway))
+    });
     held.extend(plan.objects.iter().filter_map(|object| Held::by(object)));
     plan.host_ports = held;
     if options.balances_requests() {

@@ -34,7 +34,9 @@ pub struct Plan {
     pub holders: Option<crate::Holders>,
     /// The Gateways that are not accepted. They get no new objects.
     pub(crate) kept: BTreeSet<String>,
-    /// What their ports would be now.
+    /// The names of the clusterwide objects of Ingresses that are refused.
+    pub(crate) kept_objects: BTreeSet<String>,
+    /// What the ports of the kept Gateways would be now.
     pub(crate) successors: Vec<Arc<Value>>,
     /// The ports of the nodes at which these objects and the kept ones listen.
     pub(crate) host_ports: BTreeSet<crate::host_ports::Held>,
@@ -93,6 +95,10 @@ impl Plan {
     /// Whether an object of an earlier plan is to stay, though this one lacks it. One that uses another namespace does not, or a
     /// mistake in a Gateway would outlast that namespace's grant.
     pub fn keeps(&self, object: &Value) -> bool {
+        let is_clusterwide = object["metadata"]["namespace"].is_null();
+        if is_clusterwide && object["metadata"]["name"].as_str().is_some_and(|name| self.kept_objects.contains(name)) {
+            return true;
+        }
         let owner = object["metadata"]["annotations"][api::OWNER].as_str().filter(|owner| self.kept.contains(*owner));
         owner.and_then(|owner| owner.split_once('/')).is_some_and(|(namespace, _)| uses_only(object, namespace))
     }
@@ -100,7 +106,8 @@ impl Plan {
     /// What takes the place of such an object.
     pub fn successor(&self, object: &Value) -> Option<Arc<Value>> {
         let is_same = |next: &&Arc<Value>| {
-            next["kind"] == object["kind"] && next["metadata"]["name"] == object["metadata"]["name"]
+            next["kind"] == object["kind"]
+                && ["namespace", "name"].iter().all(|field| next["metadata"][field] == object["metadata"][field])
         };
         self.successors.iter().find(is_same).filter(|_| !self.keeps(object)).cloned()
     }

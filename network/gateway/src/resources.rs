@@ -14,7 +14,7 @@ use xds::{Kind, typed};
 use self::clusters::Used;
 pub(crate) use self::clusters::cluster;
 pub(crate) use self::routes::forward;
-pub(crate) use self::size::{Size, memory_of_termination, size};
+pub(crate) use self::size::{Size, memory_of_termination, size, stored_bytes};
 use crate::listener::{Accepts, Chain, Listener, Serves, Settings, Weighted};
 
 pub(crate) const LISTENER: &str = "listener";

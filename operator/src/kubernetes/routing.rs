@@ -18,7 +18,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use k8s::write::{ObjectRef, Write, object, warning};
+use k8s::write::{Failures, ObjectRef, Write, object, reconcile_routing, warning};
 use k8s::{Connection, Observed, WatchedKind};
 use model::Ingress;
 use serde_json::Value;
@@ -45,17 +45,20 @@ struct Inputs<'a> {
     config_maps: Reader<Secret>,
     /// The names of the last two.
     wanted: [watch::Sender<Names>; 2],
+    failures: watch::Receiver<Failures>,
 }
 
-/// Keeps the writes that are due in two tables: a thousand statuses must not delay the object that serves a route. Runs until the
-/// future is dropped.
+/// The statuses of Gateway API have a table of their own: a thousand of them must not delay the object that serves a route. Runs until
+/// the future is dropped.
 pub(super) async fn run(
     connection: &Connection,
     options: &gateway::Options,
     namespace: &str,
     tables: &Tables,
-    [writes, status_writes]: [Writer<Write>; 2],
+    status_writes: Writer<Write>,
 ) {
+    let (writes, due) = statedb::table();
+    let (failing, failures) = watch::channel(Failures::new());
     let [(writer, observed), (gateway_writer, of_gateways)] = [statedb::table(), statedb::table()];
     let [(secret_writer, secrets), (map_writer, config_maps)] = [statedb::table(), statedb::table()];
     let [(want_secrets, wanted_secrets), (want_maps, wanted_maps)] = [0, 1].map(|_| watch::channel(Names::new()));
@@ -72,7 +75,8 @@ pub(super) async fn run(
         () = k8s::follow_secrets_at(connection.clone(), wanted_secrets, secret_writer) => {}
         () = k8s::follow_config_maps(connection.clone(), wanted_maps, map_writer) => {}
         () = gateway_status::follow(of_gateways.clone(), planned, status_writes) => {}
-        () = follow(Inputs { options, namespace, tables, observed, of_gateways, secrets, config_maps, wanted }, writes, statuses) => {}
+        () = reconcile_routing(connection.clone(), due, tables.alarms.write.clone(), failing) => {}
+        () = follow(Inputs { options, namespace, tables, observed, of_gateways, secrets, config_maps, wanted, failures }, writes, statuses) => {}
     }
 }
 
@@ -89,7 +93,9 @@ async fn follow(inputs: Inputs<'_>, writes: Writer<Write>, statuses: mpsc::Sende
     let mut of_ingresses = ingress_status::Statuses::default();
     let (mut raised, mut settled) = (BTreeSet::new(), BTreeMap::new());
     let (copies, has_gateways) = (options.secret_copies(), options.api.enable_gateway_api);
+    let mut failures = inputs.failures.clone();
     loop {
+        planner.set_unwritten(gateways_with(&failures.borrow_and_update(), &writes.reader().snapshot()));
         let (changed, there) = observed.drain_with_snapshot();
         // An equal write is sent again if its object has changed since.
         for path in changed.iter().map(|change| &change.row().subject) {
@@ -132,12 +138,22 @@ async fn follow(inputs: Inputs<'_>, writes: Writer<Write>, statuses: mpsc::Sende
         tokio::select! {
             () = observed.wait() => {}
             () = planner.changed() => {}
+            Ok(()) = failures.changed() => {}
             () = config_maps.changed() => {}
             () = namespaces.changed(), if has_gateways => {}
             () = services.changed(), if has_gateways || options.balances_requests() => {}
             () = nodes.changed(), if has_gateways || options.ingress_hostnetwork_enabled => {}
         }
     }
+}
+
+/// By `NAMESPACE/NAME`, each with a path and its error.
+fn gateways_with(failures: &Failures, writes: &Snapshot<Write>) -> BTreeMap<String, String> {
+    let of_gateway = |(path, error): (&Arc<str>, &String)| {
+        let gateway = writes.get(path)?.body["metadata"]["annotations"][gateway::api::OWNER].as_str()?;
+        Some((gateway.to_owned(), format!("{path}: {error}")))
+    };
+    failures.iter().filter_map(of_gateway).collect()
 }
 
 fn events(problems: &[gateway::Problem], known: &Snapshot<Write>) -> Vec<Write> {

@@ -74,7 +74,8 @@ pub use lease::Lease;
 pub use manifests::{Follower, Manifests};
 pub use object_files::{ObjectFiles, ObjectFilesError};
 pub use objects::{
-    CidrGroup, Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, gateway_object, ingress_class, parse,
+    CidrGroup, Object, ObjectKey, ParseOptions, PolicyTarget, Verdict, gateway_object, ingress_claims, ingress_class,
+    parse,
 };
 pub use observed::{Observed, Select, observe};
 pub use paths::read_path;

@@ -39,7 +39,7 @@ mod service_import;
 pub use cidr_group::CidrGroup;
 pub use gateway_api::gateway_object;
 pub(crate) use gateway_api::is_kind as is_gateway_kind;
-pub use ingress::class_of as ingress_class;
+pub use ingress::{claims_of as ingress_claims, class_of as ingress_class};
 pub(crate) use policy::cidr::peer as cidr_peer;
 pub(crate) use policy::selector::limit_to_cluster;
 

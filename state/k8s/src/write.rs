@@ -19,5 +19,5 @@ pub(crate) mod verdicts;
 pub use balancer_status::balancer_status;
 pub use event::{ObjectRef, warning};
 pub use node_status::{NodeStatusOptions, follow_nodes};
-pub use reconcile::reconcile;
+pub use reconcile::{Failures, reconcile, reconcile_routing};
 pub use row::{Action, Write};

@@ -234,3 +234,39 @@ pub(super) fn nodes_listen_themselves(mesh: &mut Mesh) -> Result<()> {
         answered_by(&east.store_netns, (node.ipv4, 80).into(), "/", &["shop-east"])
     })
 }
+
+/// Regression: one route kept the object of its port from being written, so no other route came or went, and all statuses were good.
+pub(super) fn no_route_freezes_its_gateway(mesh: &mut Mesh) -> Result<()> {
+    let listeners = json!([{"name": "http", "port": 80, "protocol": "HTTP"}]);
+    let gateway = object("Gateway", "open", json!({"gatewayClassName": "cilium", "listeners": listeners}));
+    api(mesh).apply(&path("gateways"), &gateway)?;
+    let add_route = |name: &str, matches: &[Value]| {
+        let rule = json!({"matches": matches, "backendRefs": [{"name": "shop", "port": 80}]});
+        let spec = json!({"parentRefs": [{"name": "open"}], "rules": [rule]});
+        api(mesh).request("POST", &path("httproutes"), Some(&object("HTTPRoute", name, spec).to_string()), "application/json")
+    };
+    let with_header = |value: &str| json!({"headers": [{"name": "a", "value": value}]});
+    let config = "/apis/cilium.io/v2/ciliumclusterwideenvoyconfigs/cilium-gateway.default.open.80";
+    add_route("a-letters", &[with_header("odd\u{fffe}\u{85}\u{1f600}")])?;
+    has(mesh, config, "/spec/resources", "odd\u{fffe}\u{85}\u{1f600}")?;
+    for name in ["b-large", "c-large"] {
+        add_route(name, &vec![with_header(&"&".repeat(4096)); 40])?;
+    }
+    says(mesh, "httproutes/c-large", "/parents/0", "Accepted=False/NoRoom")?;
+    ["a-letters", "b-large", "c-large"]
+        .iter()
+        .try_for_each(|name| api(mesh).delete(&path(&format!("httproutes/{name}"))))?;
+
+    // No controller counts the quota here, so the API server admits no Service.
+    let quota = json!({"apiVersion": "v1", "kind": "ResourceQuota", "metadata": {"name": "none"}, "status": {"hard": {"services": "0"}}, "spec": {"hard": {"services": "0"}}});
+    let quotas = "/api/v1/namespaces/default/resourcequotas";
+    api(mesh).delete(&path("gateways/open"))?;
+    goes(mesh, &format!("{SERVICES}/cilium-gateway-open"))?;
+    api(mesh).apply(quotas, &quota)?;
+    api(mesh).apply_status(quotas, &quota)?;
+    api(mesh).apply(&path("gateways"), &gateway)?;
+    has(mesh, &path("gateways/open"), "/status/conditions", "the operator cannot write")?;
+    api(mesh).delete(&format!("{quotas}/none"))?;
+    says(mesh, "gateways/open", "", "Programmed=True/Programmed")?;
+    api(mesh).delete(&path("gateways/open"))
+}

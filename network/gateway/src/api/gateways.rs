@@ -255,8 +255,12 @@ impl<'a> Gateway<'a> {
         let known = references.lookup.addresses(self.service_name().as_ref().filter(|_| !is_of_nodes));
         let lacking =
             known.as_ref().and_then(|all| self.ips.iter().find(|ip| !all.iter().any(|it| it.parse() == Ok(**ip))));
+        let failure = references.lookup.write_failure(&format!("{}/{}", self.meta.namespace, self.meta.name));
         let fault = match (&self.parameters, lacking) {
             (Err(fault), _) => Some(Fault::new("Invalid", &fault.message)),
+            _ if let Some(why) = failure => {
+                Some(Fault::new("Pending", format!("changes have no effect, because the operator cannot write {why}")))
+            }
             _ if self.listeners.iter().all(|it| it.fault().is_some()) => {
                 Some(Fault::new("Invalid", "no listener is valid"))
             }

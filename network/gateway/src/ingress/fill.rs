@@ -5,13 +5,10 @@ use std::sync::Arc;
 
 use model::{Ingress, IngressPath, NewDefault, PathMatch, ServiceRef};
 
-use super::closed_paths::ClosedPaths;
+use super::closed_paths::{ClosedPaths, MAX_LETTERS};
 use super::hosts::{DefaultHosts, Hosts, Path, Tls, wildcard_of};
 use super::{is_shared, owners};
 use crate::Options;
-
-/// Of other Ingresses. One more closes all paths of this one.
-const MAX_CLOSED: usize = 1000;
 
 /// What an Ingress asks for, by server name; `None` for all others.
 struct Wanted(Vec<(Option<String>, Tls)>);
@@ -35,7 +32,7 @@ pub(super) fn fill(
     filling.add_server_names(&wanted);
     if !ingress.settings.is_passthrough {
         filling.prefer_own_certificates(&wanted);
-        filling.add_paths(&wanted, closed.beside(ingress, options).take(MAX_CLOSED + 1).collect());
+        filling.add_paths(&wanted, closed);
     } else if filling.keeps_hosts_apart() {
         // Otherwise the wider rule of another namespace would get the plain requests for these hosts.
         for (host, _) in wanted.0.into_iter().filter(|(host, _)| host.is_some()) {
@@ -134,19 +131,20 @@ impl Filling<'_> {
         }
     }
 
-    fn add_paths(&mut self, wanted: &Wanted, mut closed_elsewhere: Vec<&IngressPath>) {
+    fn add_paths(&mut self, wanted: &Wanted, closed: &ClosedPaths<'_>) {
         let Self { ingress, options, .. } = *self;
-        let mut is_closed = ingress.settings.is_closed;
-        if closed_elsewhere.len() > MAX_CLOSED {
-            self.problems
-                .push(format!("all its requests get 403, because its hosts have over {MAX_CLOSED} closed paths"));
-            closed_elsewhere.clear();
-            is_closed = true;
+        let closes_all = closed.closes_all_of(ingress);
+        if closes_all && !ingress.settings.is_closed {
+            self.problems.push(format!(
+                "all its requests get 403, because its hosts have closed paths, and those of its namespace have over \
+                 {MAX_LETTERS} letters: remove or waive some"
+            ));
         }
         let path = |host: &Option<String>, path: Option<&PathMatch>, backend: &ServiceRef| Path {
             path: path.cloned(),
             backend: backend.clone(),
-            is_closed,
+            is_closed: ingress.settings.is_closed || closes_all,
+            has_open_neighbours: !closes_all,
             timeout: ingress.settings.timeout.unwrap_or(options.ingress_default_request_timeout),
             needs_tls: ingress.settings.forces_https.unwrap_or(options.enforce_ingress_https)
                 && wanted.certificate_of(host).is_some(),
@@ -158,7 +156,7 @@ impl Filling<'_> {
             all.extend(hosts.into_iter().map(|host| (host, path(host, None, backend))));
         }
         let own_count = all.len();
-        all.extend(closed_elsewhere.into_iter().map(|rule| (&rule.host, Path { is_closed: true, ..of_rule(rule) })));
+        all.extend(closed.beside(ingress, options).map(|rule| (&rule.host, Path { is_closed: true, ..of_rule(rule) })));
 
         let names: Vec<String> = owners::by_default_backend(ingress).map(str::to_owned).collect();
         let mut of_default_hosts = (self.keeps_hosts_apart() && !names.is_empty()).then(Vec::new);

@@ -46,6 +46,8 @@ pub(super) struct Path {
     pub(super) path: Option<PathMatch>,
     pub(super) backend: ServiceRef,
     pub(super) is_closed: bool,
+    /// Whether its namespace may have an open rule for the host, which would get other spellings of a closed path.
+    pub(super) has_open_neighbours: bool,
     /// Zero for none.
     pub(super) timeout: Duration,
     /// Whether a request without TLS is redirected.
@@ -221,10 +223,11 @@ impl Path {
         match (is_secure, self.needs_tls) {
             _ if self.is_closed => {
                 let literal = route(false, Action::Respond(403));
-                let others = self.path.as_ref().and_then(spellings::others).map(|path| {
-                    let matches = Match { headers: literal.matches.headers.clone(), ..Match::path(path) };
-                    Rc::new(Route { matches, action: Action::Respond(403), handling: Arc::default(), owner: 0 })
-                });
+                let others =
+                    self.path.as_ref().filter(|_| self.has_open_neighbours).and_then(spellings::others).map(|path| {
+                        let matches = Match { headers: literal.matches.headers.clone(), ..Match::path(path) };
+                        Rc::new(Route { matches, action: Action::Respond(403), handling: Arc::default(), owner: 0 })
+                    });
                 [literal].into_iter().chain(others).collect()
             }
             (false, true) => vec![route(false, Action::ToHttps)],

@@ -15,8 +15,12 @@ const SHARE: &str = "causeway/share-hosts-with";
 /// Of the shared object. The age of an Ingress does not tell when it got a rule.
 const HOLDERS: &str = "causeway/host-owners";
 
-/// How many hosts without room that annotation has. All annotations of an object may have 256 KiB.
-const MAX_WAITING: usize = 200;
+/// All annotations of an object may have 256 KiB.
+pub(super) const MAX_NOTE_BYTES: usize = 250_000;
+/// The part of that for hosts without room.
+const WAITING_BYTES: usize = 60_000;
+/// The quotes, the colon and the comma of a host.
+const NOTE_OVERHEAD: usize = 6;
 /// What the object has left for hosts that it only refuses. Each takes a chain, and has its name there and in both tables, also with a dot.
 const SPARE_BYTES: usize = 150_000;
 const CLOSED_BYTES: usize = 130;
@@ -29,6 +33,8 @@ pub struct Holders {
     hosts: BTreeMap<String, String>,
     /// Those of an earlier operator, until the first plan has taken them over.
     pub(crate) ports: Vec<Held>,
+    /// For the next plan.
+    refused: Vec<Ingress>,
 }
 
 pub(super) struct Owners<'a>(BTreeMap<&'a str, &'a Ingress>);
@@ -37,11 +43,27 @@ impl Holders {
     /// Those that an earlier operator has noted, in any of its objects.
     pub fn in_objects<'a>(objects: impl Iterator<Item = &'a Value>) -> Self {
         let objects: Vec<&Value> = objects.collect();
-        let noted = |object: &'a Value| {
-            object["metadata"]["annotations"][HOLDERS].as_str().filter(|_| object["metadata"]["namespace"].is_null())
-        };
-        let hosts = objects.iter().copied().find_map(noted).and_then(|text| serde_json::from_str(text).ok());
-        Self { hosts: hosts.unwrap_or_default(), ports: objects.into_iter().filter_map(Held::by).collect() }
+        let hosts = objects.iter().copied().find_map(note_of).and_then(|text| serde_json::from_str(text).ok());
+        let ports = objects.into_iter().filter_map(Held::by).collect();
+        Self { hosts: hosts.unwrap_or_default(), ports, refused: Vec::new() }
+    }
+
+    /// Ingresses without a valid version keep what they hold, for as long as they name it. Only their names, hosts and annotations count.
+    pub fn set_refused(&mut self, ingresses: Vec<Ingress>) {
+        self.refused = ingresses;
+    }
+
+    pub(super) fn refused(&self) -> &[Ingress] {
+        &self.refused
+    }
+
+    pub(super) fn has_refused_holder(&self) -> bool {
+        self.refused.iter().any(|ingress| self.held_by(ingress).next().is_some())
+    }
+
+    fn held_by<'a>(&self, ingress: &'a Ingress) -> impl Iterator<Item = &'a str> {
+        let is_held = |host: &&str| self.hosts.get(*host).is_some_and(|holder| **holder == *ingress.namespace);
+        served_by(ingress).into_iter().filter(is_held)
     }
 
     pub(super) fn note_in(&self, object: &mut Value) {
@@ -51,16 +73,11 @@ impl Holders {
 
 impl<'a> Owners<'a> {
     /// With the hosts that their holders still serve. The oldest Ingress must come first.
-    pub(super) fn new(ingresses: &[&'a Ingress], holders: Option<&Holders>) -> Self {
+    pub(super) fn new(ingresses: impl Iterator<Item = &'a Ingress>, holders: Option<&Holders>) -> Self {
         let mut owners = BTreeMap::new();
         for ingress in ingresses {
-            let is_held = |host: &&str| {
-                holders
-                    .and_then(|holders| holders.hosts.get(*host))
-                    .is_some_and(|holder| **holder == *ingress.namespace)
-            };
-            for host in served_by(ingress).into_iter().filter(is_held) {
-                owners.entry(host).or_insert(*ingress);
+            for host in holders.into_iter().flat_map(|holders| holders.held_by(ingress)) {
+                owners.entry(host).or_insert(ingress);
             }
         }
         Self(owners)
@@ -81,9 +98,11 @@ impl<'a> Owners<'a> {
     }
 
     pub(super) fn holders(&self, has_room: impl Fn(&Ingress) -> bool) -> Holders {
-        let (served, waiting): (Vec<_>, Vec<_>) = self.0.iter().partition(|(_, owner)| has_room(owner));
-        let noted = served.into_iter().chain(waiting.into_iter().take(MAX_WAITING));
-        let hosts = noted.map(|(host, owner)| ((*host).to_owned(), owner.namespace.to_string())).collect();
+        let all = self.0.iter().map(|(host, owner)| (*host, *owner));
+        let (served, waiting): (Vec<_>, Vec<_>) = all.partition(|(_, owner)| has_room(owner));
+        let bytes = |host: &str, owner: &Ingress| NOTE_OVERHEAD + host.len() + owner.namespace.len();
+        let noted = served.into_iter().chain(in_turn(waiting, WAITING_BYTES, bytes));
+        let hosts = noted.map(|(host, owner)| (host.to_owned(), owner.namespace.to_string())).collect();
         Holders { hosts, ..Holders::default() }
     }
 
@@ -127,19 +146,9 @@ impl<'a> Owners<'a> {
             has_paths(None) || has_paths(wildcard_of(host)) || matches!(listener.tls_for(host), Some(Tls::Passed(_)))
         };
         let waiting = self.0.iter().filter(|(host, owner)| !has_room(owner) && !host.starts_with('*'));
-        let mut turns = BTreeMap::<&str, usize>::new();
-        let mut in_turn = Vec::new();
-        for (host, owner) in waiting.filter(|(host, _)| has_wider_rule(host)) {
-            let turn = turns.entry(&owner.namespace).or_default();
-            *turn += 1;
-            in_turn.push((*turn, *host, *owner));
-        }
-        in_turn.sort_by_key(|(turn, ..)| *turn);
-        let mut room = SPARE_BYTES;
+        let exposed = waiting.filter(|(host, _)| has_wider_rule(host)).map(|(host, owner)| (*host, *owner)).collect();
         let mut names = BTreeMap::<_, Vec<String>>::new();
-        for (_, host, owner) in in_turn {
-            let Some(rest) = room.checked_sub(CLOSED_BYTES + CLOSED_COPIES * host.len()) else { break };
-            room = rest;
+        for (host, owner) in in_turn(exposed, SPARE_BYTES, |host, _| CLOSED_BYTES + CLOSED_COPIES * host.len()) {
             close_passthrough(listener, host, owner);
             names.entry(Arc::clone(&owner.namespace)).or_default().push(host.to_owned());
         }
@@ -153,6 +162,27 @@ impl<'a> Owners<'a> {
     }
 }
 
+/// Only a clusterwide object has one, since anybody with a namespace can write the others.
+pub(super) fn note_of(object: &Value) -> Option<&str> {
+    object["metadata"]["annotations"][HOLDERS].as_str().filter(|_| object["metadata"]["namespace"].is_null())
+}
+
+/// The hosts that fit into `room` if their namespaces take turns.
+fn in_turn<'a>(
+    mut hosts: Vec<(&'a str, &'a Ingress)>,
+    room: usize,
+    bytes: impl Fn(&str, &Ingress) -> usize,
+) -> Vec<(&'a str, &'a Ingress)> {
+    let mut turns = BTreeMap::<&str, usize>::new();
+    hosts.sort_by_cached_key(|(_, owner)| *turns.entry(&owner.namespace).and_modify(|turn| *turn += 1).or_default());
+    let mut taken = 0;
+    hosts.retain(|(host, owner)| {
+        taken += bytes(host, owner);
+        taken <= room
+    });
+    hosts
+}
+
 fn close_passthrough(listener: &mut Hosts, host: &str, owner: &Ingress) {
     if let Some(Tls::Passed(Some(backend))) = listener.tls_for(host)
         && !admits(owner, backend.service.namespace())
@@ -162,7 +192,10 @@ fn close_passthrough(listener: &mut Hosts, host: &str, owner: &Ingress) {
 }
 
 fn served_by(ingress: &Ingress) -> BTreeSet<&str> {
-    ingress.paths.iter().filter_map(|path| path.host.as_deref()).chain(by_default_backend(ingress)).collect()
+    let has_rule_for_all = ingress.paths.iter().any(|path| path.host.is_none());
+    let by_that_rule = certified_by(ingress).filter(|host| has_rule_for_all && !host.starts_with('*'));
+    let named = ingress.paths.iter().filter_map(|path| path.host.as_deref());
+    named.chain(by_default_backend(ingress)).chain(by_that_rule).collect()
 }
 
 /// The default backend gets the hosts that have a certificate. A wildcard there is no more than a certificate.

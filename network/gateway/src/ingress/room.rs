@@ -118,7 +118,7 @@ fn cost(ingress: &Ingress, certified: &Certified<'_>, closed: &ClosedPaths<'_>, 
     }
     let measure = |hosts: &Hosts| {
         let listener = hosts.listener();
-        let text = resources::of(&listener).0.iter().map(|resource| resource.to_string().len()).sum();
+        let text = resources::of(&listener).0.iter().map(resources::stored_bytes).sum();
         Cost { text, memory: resources::size(&listener).memory() }
     };
     let before = measure(&alone);

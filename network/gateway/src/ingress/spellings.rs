@@ -5,8 +5,16 @@ use percent_encoding::percent_decode_str;
 
 /// With the slashes and single dots that may follow.
 const SEPARATOR: &str = r"(?:/|%2[fF]|%5[cC])(?:(?:\.|%2[eE])?(?:/|%2[fF]|%5[cC]))*";
-/// Of a longer path, all that begins so is closed. Envoy limits the size of an expression.
-const MOST_BYTES: usize = 2000;
+/// Of a longer path, all that begins so is closed.
+const MOST_BYTES: usize = 200;
+
+/// How many its other spellings are made of, with one for the end.
+pub(super) fn letters(path: &PathMatch) -> usize {
+    1 + match path {
+        PathMatch::Exact(text) | PathMatch::Prefix(text) => text.len().min(MOST_BYTES),
+        PathMatch::Expression(pattern) => pattern.as_str().len().min(MOST_BYTES),
+    }
+}
 
 /// What ingress-nginx would guard, too.
 pub(super) fn others(path: &PathMatch) -> Option<PathMatch> {
@@ -29,8 +37,13 @@ fn loosely(path: &str) -> String {
     let bytes: Vec<u8> = percent_decode_str(path).collect();
     let spelling = |byte: &u8| match byte {
         b'/' => SEPARATOR.to_owned(),
-        _ => format!(r"(?:\x{byte:02x}|(?i:%{byte:02x}))"),
+        _ => format!(r"(?:\x{byte:02x}|%{}{})", digit(byte >> 4), digit(byte & 15)),
     };
     let rest = (bytes.len() > MOST_BYTES).then(|| ".*".to_owned());
     bytes.iter().take(MOST_BYTES).map(spelling).chain(rest).collect()
+}
+
+/// In either case. The flag for that would cost far more to parse.
+fn digit(value: u8) -> String {
+    if value < 10 { value.to_string() } else { format!("[{value:x}{value:X}]") }
 }

@@ -116,5 +116,12 @@ impl Size {
 }
 
 fn bytes(value: &Value) -> usize {
-    value.to_string().len() + 1
+    stored_bytes(value) + 1
+}
+
+/// As JSON of Go, which writes six bytes for each letter that means something in HTML or in a script.
+pub(crate) fn stored_bytes(value: &Value) -> usize {
+    let text = value.to_string();
+    let escaped = text.matches(['&', '<', '>', '\u{2028}', '\u{2029}']);
+    text.len() + escaped.map(|letter| r"\u0026".len() - letter.len()).sum::<usize>()
 }

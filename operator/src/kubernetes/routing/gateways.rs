@@ -31,6 +31,7 @@ pub(super) struct Known<'a> {
     pub(super) config_maps: Snapshot<Secret>,
     /// It has the Services of Gateways.
     pub(super) written: &'a Snapshot<Observed>,
+    pub(super) unwritten: &'a BTreeMap<String, String>,
     pub(super) node_addresses: Vec<String>,
     pub(super) may_read_secrets: bool,
     /// The Secrets and the ConfigMaps that have been asked for.
@@ -137,6 +138,10 @@ impl Lookup for Known<'_> {
         self.asked.borrow_mut()[1].insert(config_map.clone());
         let data = self.config_maps.get(config_map).ok_or("it has not been read yet")?.data.as_ref()?;
         Ok(String::from_utf8_lossy(data.get("ca.crt").ok_or("it has no key ca.crt")?).into_owned())
+    }
+
+    fn write_failure(&self, gateway: &str) -> Option<&str> {
+        self.unwritten.get(gateway).map(String::as_str)
     }
 
     fn addresses(&self, balancer: Option<&ServiceName>) -> Option<Vec<String>> {

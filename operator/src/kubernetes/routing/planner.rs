@@ -1,9 +1,10 @@
 //! Makes the plan again when something has changed that it depends on. Most changes are our own writes, and do not.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use k8s::Observed;
-use model::SecretCopies;
+use model::{Ingress, SecretCopies};
 use statedb::{Changes, Snapshot};
 use tables::RoutingObject;
 
@@ -26,6 +27,10 @@ pub(super) struct Planner {
     /// Since when some of `named` have not been looked for.
     incomplete_since: Option<Instant>,
     has_been_complete: bool,
+    /// The Ingresses without a valid version.
+    refused: Vec<Ingress>,
+    /// Why the objects of Gateways cannot be written.
+    unwritten: BTreeMap<String, String>,
 }
 
 impl Planner {
@@ -39,7 +44,14 @@ impl Planner {
             made_from: None,
             incomplete_since: None,
             has_been_complete: false,
+            refused: Vec::new(),
+            unwritten: BTreeMap::new(),
         }
+    }
+
+    pub(super) fn set_unwritten(&mut self, unwritten: BTreeMap<String, String>) {
+        self.made_from.take_if(|_| unwritten != self.unwritten);
+        self.unwritten = unwritten;
     }
 
     /// Returns the valid Ingresses and configurations. `written` has the Services of Gateways.
@@ -58,20 +70,25 @@ impl Planner {
             namespaces: tables.namespaces.read.snapshot(),
             config_maps: config_maps.snapshot(),
             written,
+            unwritten: &self.unwritten,
             node_addresses: ingress_status::of_nodes(&nodes, labels).map(|ip| ip.to_string()).collect(),
             may_read_secrets: copies.of_gateways.is_some(),
             asked: Default::default(),
         };
         let revisions = [services.revision(), known.namespaces.revision(), known.config_maps.revision()];
         let now_from = Some((revisions, known.node_addresses.clone()));
+        let refused = refused_ingresses(written, &given);
         if has_changed
+            || refused != self.refused
             || has_new_service
             || now_from != self.made_from
             || changed.iter().any(|it| it.row().config().is_none())
         {
             let (routes, balanced) = (given.iter().map(|row| &**row), services.iter().map(|row| &*row.service));
             let mut earlier = std::mem::take(&mut self.plan);
-            earlier.holders.get_or_insert_with(|| gateway::Holders::in_objects(written.iter().map(|row| &row.object)));
+            let of_last_operator = || gateway::Holders::in_objects(written.iter().map(|row| &row.object));
+            earlier.holders.get_or_insert_with(of_last_operator).set_refused(refused.clone());
+            self.refused = refused;
             self.plan = gateway::plan(earlier, routes, balanced, (self.gateways.objects(), &known), options, namespace);
             self.statuses = Some(std::mem::take(&mut self.plan.statuses));
             self.incomplete_since = (!known.is_complete()).then(|| self.incomplete_since.unwrap_or_else(runtime::now));
@@ -93,4 +110,13 @@ impl Planner {
             () = self.gateways.changed() => {}
         }
     }
+}
+
+fn refused_ingresses(all: &Snapshot<Observed>, valid: &Snapshot<RoutingObject>) -> Vec<Ingress> {
+    let is_valid = |row: &Observed| {
+        let part = |field: &str| row.object["metadata"][field].as_str().unwrap_or_default().into();
+        valid.get(&(Ingress::KIND, part("namespace"), part("name"))).is_some()
+    };
+    let others = all.iter().filter(|row| row.kind == Ingress::KIND && !is_valid(row));
+    others.filter_map(|row| k8s::ingress_claims(&row.object)).collect()
 }

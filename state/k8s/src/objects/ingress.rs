@@ -27,6 +27,29 @@ pub fn class_of(value: &Value) -> Option<&str> {
     old.or(value["spec"]["ingressClassName"].as_str()).filter(|class| !class.is_empty())
 }
 
+/// What a refused Ingress names, as one with a rule for each host. `None` for one of another class.
+pub fn claims_of(value: &Value) -> Option<Ingress> {
+    if class_of(value).is_some_and(|class| class != Ingress::CLASS) {
+        return None;
+    }
+    let namespace = value["metadata"]["namespace"].as_str()?;
+    let nowhere = ServiceRef { service: ServiceName::try_new(namespace, "none").ok()?, port: String::new() };
+    let rule = |host: &str| IngressPath {
+        host: Some(host.to_owned()),
+        path: PathMatch::Prefix(String::new()),
+        backend: nowhere.clone(),
+    };
+    let of_rules = value["spec"]["rules"].as_array().into_iter().flatten().map(|rule| &rule["host"]);
+    let of_tls = value["spec"]["tls"].as_array().into_iter().flatten().filter_map(|tls| tls["hosts"].as_array());
+    Some(Ingress {
+        namespace: namespace.into(),
+        name: value["metadata"]["name"].as_str()?.into(),
+        annotations: serde_json::from_value(value["metadata"]["annotations"].clone()).unwrap_or_default(),
+        paths: of_rules.chain(of_tls.flatten()).filter_map(Value::as_str).map(rule).collect(),
+        ..Ingress::default()
+    })
+}
+
 pub(super) fn is_default_class(value: &Value) -> bool {
     value["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
 }

@@ -9,6 +9,7 @@ use serde_json::Value;
 use statedb::reconciler::{self, Handle, Op, Options};
 use statedb::{Reader, Snapshot, Writer};
 use tables::Alarm;
+use tokio::sync::watch;
 
 use super::row::{Action, Write};
 use crate::api_server::{Connection, MULTI_CLUSTER, RequestError};
@@ -27,12 +28,31 @@ struct Target {
     alarm: Arc<str>,
     alarms: Writer<Alarm>,
     /// The last error of each write that has not succeeded yet.
-    failing: BTreeMap<Arc<str>, RequestError>,
+    failing: watch::Sender<Failures>,
+    /// What users notice of those.
+    effect: &'static str,
 }
+
+/// Errors by path.
+pub type Failures = BTreeMap<Arc<str>, String>;
 
 /// Carries out the writes until the future is dropped. While some fail, the alarm `k8s/writes/NAME` says why.
 pub async fn reconcile(name: &str, connection: Connection, writes: Reader<Write>, alarms: Writer<Alarm>) {
-    let target = Target { connection, alarm: format!("k8s/writes/{name}").into(), alarms, failing: BTreeMap::new() };
+    let alarm = format!("k8s/writes/{name}").into();
+    let target =
+        Target { connection, alarm, alarms, failing: watch::Sender::default(), effect: "Traffic is not affected" };
+    reconciler::run(writes, target, Handle::new(OPTIONS)).await;
+}
+
+/// The same for the objects by which Envoy routes.
+pub async fn reconcile_routing(
+    connection: Connection,
+    writes: Reader<Write>,
+    alarms: Writer<Alarm>,
+    failing: watch::Sender<Failures>,
+) {
+    let effect = "Changes of the Ingresses or Gateways that need it have no effect";
+    let target = Target { connection, alarm: "k8s/writes/ingresses".into(), alarms, failing, effect };
     reconciler::run(writes, target, Handle::new(OPTIONS)).await;
 }
 
@@ -76,14 +96,14 @@ impl reconciler::Target<Write> for Target {
     async fn apply(&mut self, batch: &[Op<Write>]) -> Vec<Result<(), RequestError>> {
         let results = join_all(batch.iter().map(|op| send(&self.connection, op))).await;
         for (Op::Update(write) | Op::Delete(write), result) in batch.iter().zip(&results) {
-            match result {
-                Ok(()) => self.failing.remove(&write.path),
-                Err(error) => self.failing.insert(Arc::clone(&write.path), error.clone()),
-            };
+            self.failing.send_if_modified(|failing| match result {
+                Ok(()) => failing.remove(&write.path).is_some(),
+                Err(error) => failing.insert(Arc::clone(&write.path), error.to_string()).is_none(),
+            });
         }
-        if let Some((path, error)) = self.failing.first_key_value() {
-            let count = self.failing.len();
-            let message = format!("cannot write {path}: {error}. Traffic is not affected; failing writes: {count}");
+        let failing = self.failing.borrow();
+        if let Some((path, error)) = failing.first_key_value() {
+            let message = format!("cannot write {path}: {error}. {}; failing writes: {}", self.effect, failing.len());
             self.alarms.upsert(Alarm::notice(Arc::clone(&self.alarm), message));
         } else {
             self.alarms.delete(&self.alarm);

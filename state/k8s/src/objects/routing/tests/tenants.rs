@@ -417,3 +417,101 @@ fn a_closed_path_is_closed_however_it_is_escaped() {
         assert!(answer(&made.objects[0], "a.test", "/other").starts_with("a:"), "beside {closed}");
     }
 }
+
+/// The first plan of an operator that finds these objects, and Ingresses that it refuses.
+fn new_operator(written: &[&Value], refused: &[&Value]) -> gateway::Plan {
+    let mut holders = gateway::Holders::in_objects(written.iter().copied());
+    holders.set_refused(refused.iter().filter_map(|object| crate::ingress_claims(object)).collect());
+    let mut first = gateway::Plan::default();
+    first.holders = Some(holders);
+    first
+}
+
+#[test]
+fn letters_that_the_api_server_escapes_count_as_it_stores_them() {
+    let path = format!("/{}", "&".repeat(150_000));
+    let made = plan(&[at(of("a", "a.test", None), "Prefix", &path), of("b", "b.test", None)], &shared());
+    assert_eq!(losers(&made), ["a"]);
+}
+
+#[test]
+fn the_note_of_the_owners_fits_into_an_annotation() {
+    let many = |number: usize| {
+        let mut object = of("a", &format!("{number}.test"), None);
+        let hosts = Vec::from_iter((0..1000).map(|it| format!("customer-{number}-{it}.sites.example.test")));
+        object["spec"]["tls"] = json!([{"hosts": hosts}]);
+        object["spec"]["defaultBackend"] = json!({"service": {"name": "web", "port": {"number": 80}}});
+        object
+    };
+    let all: Vec<_> = (0..7).map(many).chain([of("b", "b.test", None)]).collect();
+    let made = plan_after(new_operator(&[], &[]), &all, &shared());
+    let annotations = made.objects[0]["metadata"]["annotations"].as_object().unwrap();
+    assert!(annotations.values().map(|it| it.as_str().unwrap().len()).sum::<usize>() < 256 << 10);
+    assert!(answer(&made.objects[0], "b.test", "/a").starts_with("b:"));
+}
+
+/// The estimate knows nothing of the chains that these hosts get for the certificate of their namespace.
+#[test]
+fn the_shared_object_fits_though_an_estimate_is_wrong() {
+    let many = |number: usize| {
+        let mut object = of("a", &format!("{number}.test"), None);
+        object["spec"]["tls"] = json!([{"hosts": Vec::from_iter((0..1000).map(|it| format!("{number}-{it}.a.test")))}]);
+        object["spec"]["defaultBackend"] = json!({"service": {"name": "web", "port": {"number": 80}}});
+        object
+    };
+    let first = [of("a", "0.a.test", Some("*.a.test")), of("b", "b.test", None)];
+    let made = plan(&Vec::from_iter(first.into_iter().chain((0..2).map(many))), &shared());
+    assert!(made.objects[0].to_string().len() < 1536 << 10);
+    assert!(answer(&made.objects[0], "b.test", "/a").starts_with("b:"));
+}
+
+#[test]
+fn a_refused_ingress_keeps_its_host_and_its_port_over_restarts() {
+    let on_host = options(|it| it.ingress_hostnetwork_enabled = true);
+    let (owner, rival) = (of("b", "pay.test", None), of("a", "pay.test", None));
+    for options in [shared(), on_host] {
+        let mut object = plan_after(new_operator(&[], &[]), std::slice::from_ref(&owner), &options).objects.remove(0);
+        for others in [&[][..], std::slice::from_ref(&rival)] {
+            let made = plan_after(new_operator(&[&object], &[&owner]), others, &options);
+            assert_eq!(losers(&made).len(), others.len());
+            if !made.keeps(&object) {
+                object = made.objects[0].clone();
+            }
+        }
+        let repaired = plan_after(new_operator(&[&object], &[]), &[rival.clone(), owner.clone()], &options);
+        assert_eq!(losers(&repaired), ["a"]);
+    }
+}
+
+#[test]
+fn an_object_of_a_namespace_holds_no_port() {
+    let on_host = options(|it| it.ingress_hostnetwork_enabled = true);
+    let mut forged = Value::clone(&plan(&[of("b", "b.test", None)], &on_host).objects[0]);
+    forged["metadata"]["namespace"] = "b".into();
+    let both = [of("a", "a.test", None), of("b", "b.test", None)];
+    assert_eq!(losers(&plan_after(new_operator(&[&forged], &[]), &both, &on_host)), ["b"]);
+}
+
+#[test]
+fn a_certificate_and_a_rule_for_all_hosts_make_an_owner() {
+    let mut for_all = of("a", "all", Some("bank.test"));
+    for_all["spec"]["rules"][0]["host"].take();
+    assert_eq!(losers(&plan(&[for_all, of("b", "bank.test", None)], &shared())), ["b"]);
+}
+
+#[test]
+fn too_many_closed_paths_close_their_hosts_without_expressions() {
+    let mut closed = guarded(of("a", "a.test", None));
+    let paths = &mut closed["spec"]["rules"][0]["http"]["paths"];
+    let path = |it: usize| {
+        let mut path = paths[0].clone();
+        path["path"] = format!("/{it}{}", "/a".repeat(100)).into();
+        path
+    };
+    *paths = (0..100).map(path).collect();
+    let open = at(of("a", "a.test", None), "Prefix", "/");
+    let made = plan(&[closed, open, of("a", "other.test", None)], &shared());
+    assert!(!made.objects[0].to_string().contains("safe_regex"));
+    assert_eq!(answer(&made.objects[0], "a.test", "//1/a"), "403");
+    assert!(answer(&made.objects[0], "other.test", "/a").starts_with("a:"));
+}
