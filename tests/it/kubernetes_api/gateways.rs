@@ -243,17 +243,19 @@ pub(super) fn no_route_freezes_its_gateway(mesh: &mut Mesh) -> Result<()> {
     let add_route = |name: &str, matches: &[Value]| {
         let rule = json!({"matches": matches, "backendRefs": [{"name": "shop", "port": 80}]});
         let spec = json!({"parentRefs": [{"name": "open"}], "rules": [rule]});
-        api(mesh).request("POST", &path("httproutes"), Some(&object("HTTPRoute", name, spec).to_string()), "application/json")
+        let text = object("HTTPRoute", name, spec).to_string();
+        let as_yaml = text.replace('\u{fffe}', r"\ufffe").replace('\u{85}', r"\u0085");
+        api(mesh).request("POST", &path("httproutes"), Some(&as_yaml))
     };
     let with_header = |value: &str| json!({"headers": [{"name": "a", "value": value}]});
     let config = "/apis/cilium.io/v2/ciliumclusterwideenvoyconfigs/cilium-gateway.default.open.80";
-    add_route("a-letters", &[with_header("odd\u{fffe}\u{85}\u{1f600}")])?;
+    add_route("a-letters", &[json!({"queryParams": [{"name": "a", "value": "odd\u{fffe}\u{85}\u{1f600}"}]})])?;
     has(mesh, config, "/spec/resources", "odd\u{fffe}\u{85}\u{1f600}")?;
-    for name in ["b-large", "c-large"] {
-        add_route(name, &vec![with_header(&"&".repeat(4096)); 40])?;
+    for name in ["b-large", "c-large", "d-large"] {
+        add_route(name, &vec![with_header(&"&".repeat(4096)); 25])?;
     }
-    says(mesh, "httproutes/c-large", "/parents/0", "Accepted=False/NoRoom")?;
-    ["a-letters", "b-large", "c-large"]
+    says(mesh, "httproutes/d-large", "/parents/0", "Accepted=False/NoRoom")?;
+    ["a-letters", "b-large", "c-large", "d-large"]
         .iter()
         .try_for_each(|name| api(mesh).delete(&path(&format!("httproutes/{name}"))))?;
 
