@@ -19,7 +19,7 @@ use crate::{
     quote, ranges,
     skb::{ACT_NEXT, ACT_REDIRECT, Skb, l3},
 };
-use aya_ebpf::bindings::__sk_buff;
+use aya_ebpf::{bindings::__sk_buff, helpers::generated::bpf_redirect};
 use ebpf_abi::{
     Addr6, ConfigCell, CtScope, EncryptedList, EncryptionPeer, EventFlags, IpcacheEntry, Mark, Protected, SourceFile,
     WIREGUARD_PORTS, is_numbered_tunnel, is_remote_node, is_world, reserved,
@@ -276,7 +276,8 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     if is_protected(headers, &headers.source, &remote, limit)
         || (is_bare_fragment && ipcache::is_of_host::<F>(&headers.source))
     {
-        return DROP;
+        let is_between_nodes = limit == Protected::ALL && remote.behind() == 0 && !is_own_pod::<F>(&headers.source);
+        return if is_between_nodes && headers.proto == TCP && !headers.opens { into_wireguard() } else { DROP };
     }
     // The packet that an error quotes may have come encrypted.
     let may_leak =
@@ -286,6 +287,14 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     } else {
         CONTINUE
     }
+}
+
+/// Routing sees the port of a reply before it is translated. If that is a clear one and the final one is not, it has chosen the card.
+#[inline(always)]
+fn into_wireguard() -> u32 {
+    let Some(both) = CONFIG.get(ConfigCell::WireguardDevices as u32) else { return DROP };
+    // SAFETY: plain numbers.
+    if unsafe { bpf_redirect(*both as u32, 0) } == ACT_REDIRECT.into() { REDIRECTED } else { DROP }
 }
 
 /// The peer accepts only our own addresses. A client outside that keeps its address, as with DSR, came in the clear anyway.

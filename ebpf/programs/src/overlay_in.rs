@@ -13,8 +13,9 @@ use crate::{
     flow_cache::{self, FROM_TUNNEL, MISS},
     globals::{DIRECT_RETURN, SERVES_OUTSIDE, USES_TUNNEL},
     hook::hook,
-    host_firewall, ipcache, metrics, nat,
+    host_firewall, host_services, ipcache, metrics, nat,
     outside_lb::{self, Arrival},
+    packet::UDP,
     parse::Parse,
     rewrite::Rewrite,
     skb::{ACT_OK, Skb},
@@ -94,5 +95,9 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     event::handed_on(skb, trace, TracePoint::TO_HOST, true);
     skb.set_to_host();
     skb.mark_identity(identity);
+    // A server may answer through the device at which it was asked, as those of QUIC do. No route leads back through this one.
+    if !F::V6 && packet.proto == UDP && encryption::is_on() && ipcache::is_of_host::<F>(&packet.daddr()) {
+        return host_services::back_to_stack(skb);
+    }
     Ok(ACT_OK)
 }

@@ -227,7 +227,7 @@ pub(super) fn peers_return_from_an_uplink_that_fails(cluster: &Cluster) -> Resul
     // Each takes the other's packets as if they came from there. Nothing leads back.
     for (node, seen, other) in sides {
         let rule = format!("ip saddr {} udp dport 51871 ip saddr set {seen}", other.ip(false));
-        node.run(&format!("nft 'table ip roam {{ chain in {{ type filter hook input priority 0; }}; }}'"))?;
+        node.run("nft 'table ip roam { chain in { type filter hook input priority 0; }; }'")?;
         node.run(&format!("ip route add {seen} dev eth0; nft 'add rule ip roam in {rule}'"))?;
         let rule = format!("ip daddr {seen} ip daddr set {}", other.ip(false));
         node.run(&format!("nft 'table ip roam {{ chain out {{ type route hook output priority 0; {rule}; }}; }}'"))?;

@@ -1,9 +1,12 @@
 //! The ways between two nodes that encrypt, and the ways past the encryption.
 
+use std::io::{IoSlice, IoSliceMut};
 use std::net::{Ipv4Addr, SocketAddr, TcpListener, UdpSocket};
+use std::os::fd::AsRawFd;
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
+use nix::sys::socket::{self, ControlMessage, ControlMessageOwned, MsgFlags, SockaddrIn, sockopt};
 use serde_json::json;
 use socket2::{Domain, Protocol, Socket, Type};
 use testbed::demo::SETTLE;
@@ -489,4 +492,38 @@ pub(super) fn the_host_firewall_admits_wireguard_from_any_address(cluster: &Clus
     ensure!(packet[22..] == 51871_u16.to_be_bytes(), "another port is open, too");
     cluster.delete(KIND)?;
     wait_until("the policy is gone", SETTLE, || outside.connect(node.at(false, PORT)).map(drop))
+}
+
+/// Regression: it was asked at the tunnel's device, through which no route leads back. Servers of QUIC answer so.
+pub(super) fn a_server_of_udp_answers_through_the_device_that_was_asked(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, nodes: [_, other], .. } = cluster;
+    let server = other.enter(|| UdpSocket::bind("0.0.0.0:8088"))?;
+    server.set_read_timeout(Some(SETTLE))?;
+    socket::setsockopt(&server, sockopt::Ipv4PacketInfo, &true)?;
+    let asking = client.udp(other.at(false, 8088))?;
+    asking.send(b"question")?;
+
+    let (mut text, mut control) = ([0; 8], nix::cmsg_space!(nix::libc::in_pktinfo));
+    let mut parts = [IoSliceMut::new(&mut text)];
+    let asked = socket::recvmsg::<SockaddrIn>(server.as_raw_fd(), &mut parts, Some(&mut control), MsgFlags::empty())?;
+    let Some(ControlMessageOwned::Ipv4PacketInfo(way)) = asked.cmsgs()?.next() else { anyhow::bail!("no device") };
+    let (answer, way) = ([IoSlice::new(b"answer")], [ControlMessage::Ipv4PacketInfo(&way)]);
+    socket::sendmsg(server.as_raw_fd(), &answer, &way, MsgFlags::empty(), asked.address.as_ref())?;
+    asking.recv(&mut [0; 8]).map(drop).context("the answer")
+}
+
+/// Regression: routing sent the replies to the card for their clear port, where they were dropped for their final one.
+pub(super) fn a_translated_clear_port_is_reached_encrypted(cluster: &Cluster) -> Result<()> {
+    let [node, other] = &cluster.nodes;
+    let _server = other.enter(|| TcpListener::bind(other.at(false, 6443)))?;
+    let rule = format!("tcp dport 4002 dnat to {}", other.at(false, 6443));
+    other.run(&format!(
+        "nft 'table ip published {{ chain in {{ type nat hook prerouting priority -100; {rule}; }}; }}'"
+    ))?;
+    let wiretap = Wiretap::start(&cluster.mesh.plan)?;
+    let failure = node.failure(other.at(false, 4002), SETTLE)?;
+    let heard = wiretap.stop()?;
+    other.run("nft delete table ip published")?;
+    ensure!(failure.is_none(), "{failure:?}");
+    heard.check_encrypted()
 }
