@@ -71,8 +71,8 @@ pub(crate) fn open_changed<'a>(changed: &ChangedDevices, pods: impl Iterator<Ite
 pub(crate) fn open(device: &str) -> netlink::Result<bool> {
     let key = format!("net/ipv4/conf/{device}/rp_filter");
     match read_sysctl(&key) {
-        Ok(value) if value == "0" => Ok(false),
-        Ok(_) => write_sysctl_if_exists(&key, "0"),
+        // Until it has been written, the kernel copies each later default to it, and announces nothing.
+        Ok(value) => Ok(write_sysctl_if_exists(&key, "0")? && value != "0"),
         Err(error) if error.is_not_found() => Ok(false),
         Err(error) => Err(error),
     }
