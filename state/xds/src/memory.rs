@@ -1,9 +1,12 @@
 //! Estimates what resources take of Envoy's memory.
 
+mod parts;
+
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
+pub use self::parts::{PER_ROUTE, memory_of_parts};
 use crate::allowed::number;
 use crate::{Checked, Kind};
 
@@ -51,9 +54,12 @@ pub fn memory_of(Checked { resources, expressions, .. }: &Checked, json_len: usi
     let text = json_len + copied * listeners.saturating_sub(1);
     let copies = if copied > 0 { listeners } else { 1 };
     let compiled = expressions.saturating_mul(PER_INSTRUCTION * copies);
+    let of_tables = of_kind(Kind::Routes).map(|table| memory_of_parts(table).saturating_mul(copies));
+    let parts = of_kind(Kind::Listener).map(memory_of_parts).chain(of_tables);
     let mut prefixes = BTreeSet::new();
     resources.iter().for_each(|resource| add_prefixes(resource, &mut prefixes));
     clusters
+        .chain(parts)
         .chain([compiled, prefixes.len() * STATISTICS])
         .fold(text * PER_BYTE_OF_JSON, usize::saturating_add)
         .max(listeners * PER_LISTENER)

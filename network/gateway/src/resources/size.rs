@@ -21,7 +21,7 @@ pub(crate) struct Size {
     pub(crate) total: usize,
     /// Routes that one object has and a younger one repeats for its host count for both.
     pub(crate) by_owner: BTreeMap<usize, usize>,
-    /// What clusters and TLS take of Envoy's memory beyond their text, for each owner or for none.
+    /// What routes, clusters and TLS take of Envoy's memory beyond their text, for each owner or for none.
     pub(crate) beyond_text: BTreeMap<Option<usize>, usize>,
 }
 
@@ -38,7 +38,8 @@ pub(crate) fn size(listener: &Listener) -> Size {
     for one in &listener.chains {
         let made = chain(one, &listener.settings, &mut used);
         size.add(one.owner, bytes(&made));
-        *size.beyond_text.entry(one.owner).or_default() += xds::memory_of_tls(&made, &|name| used.secret(name));
+        *size.beyond_text.entry(one.owner).or_default() +=
+            xds::memory_of_tls(&made, &|name| used.secret(name)) + xds::memory_of_parts(&made);
         size.add_resources(one.owner, &mut used);
     }
     let mut of_route: HashMap<*const Route, usize> = HashMap::new();
@@ -73,7 +74,10 @@ pub(crate) fn size(listener: &Listener) -> Size {
         }
     }
     for Repeated { group, uses, .. } in groups.into_values() {
-        group.iter().for_each(|route| size.add(Some(route.owner), uses * of_route[&Rc::as_ptr(route)]));
+        for route in group.iter() {
+            size.add(Some(route.owner), uses * of_route[&Rc::as_ptr(route)]);
+            *size.beyond_text.entry(Some(route.owner)).or_default() += uses * xds::PER_ROUTE;
+        }
     }
     size
 }
