@@ -20,7 +20,6 @@ pub use self::owners::Holders;
 use self::shared::Shared;
 use crate::host_ports::HostPorts;
 use crate::listener::Settings;
-use crate::options::words;
 use crate::{Options, Plan, Problem, Served, objects};
 
 const NAME: &str = "cilium-ingress";
@@ -135,7 +134,7 @@ fn served(ingress: &Ingress, service: Option<ServiceName>, options: &Options) ->
 }
 
 fn is_shared(ingress: &Ingress, options: &Options) -> bool {
-    ingress.settings.is_shared.unwrap_or(options.ingress_default_lb_mode == "shared")
+    options.shares(&ingress.settings)
 }
 
 /// Returns the name of its Service.
@@ -154,9 +153,8 @@ fn add_dedicated(plan: &mut Plan, ingress: &Ingress, listener: &Hosts, options: 
     if settings.is_local && listener.host_port.is_none() {
         service["spec"]["externalTrafficPolicy"] = "Local".into();
     }
-    let is_copied = |key: &str| words(&options.ingress_lb_annotation_prefixes).any(|prefix| key.starts_with(prefix));
     for (field, all) in [("labels", &ingress.labels), ("annotations", &ingress.annotations)] {
-        for (key, value) in all.iter().filter(|(key, _)| is_copied(key)) {
+        for (key, value) in all.iter().filter(|(key, _)| options.copies(key)) {
             let own = &mut service["metadata"][field][key];
             *own = own.as_str().unwrap_or(value).into();
         }

@@ -24,7 +24,7 @@ use tables::{RoutingObject, RoutingSpec};
 use self::host_ports::{Held, HostPorts};
 
 pub use ingress::Holders;
-pub use objects::{MANAGED_BY, OWN_PERCENT, Plan, Problem, SERVICE_LABEL, Served};
+pub use objects::{MANAGED_BY, OWN_PERCENT, Plan, Problem, RANGES_POLICY, SERVICE_LABEL, SOURCE_RANGES, Served};
 pub use options::Options;
 
 /// The objects for these. `own_namespace` is that of the shared Service. `earlier` is the last plan with these options, or the default.

@@ -20,6 +20,10 @@ pub const SERVICE_LABEL: &str = "cilium.io/ingress";
 /// The annotation of a Gateway's object that says how much of it is not for the routes of other namespaces.
 pub const OWN_PERCENT: &str = "causeway/own-percent";
 
+/// The annotations of a Service that say who reaches its load balancer.
+pub const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
+pub const RANGES_POLICY: &str = "service.cilium.io/src-ranges-policy";
+
 /// What is to be there.
 #[derive(Debug, Default)]
 pub struct Plan {

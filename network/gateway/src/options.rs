@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use clap::FromArgMatches;
-use model::{RequestBalancing, SecretCopies, SecretName};
+use model::{IngressSettings, RequestBalancing, SecretCopies, SecretName};
+
+use crate::{RANGES_POLICY, SOURCE_RANGES};
 
 /// Ingress and CiliumEnvoyConfig.
 #[derive(Debug, Clone, clap::Args)]
@@ -84,6 +86,23 @@ impl Options {
         let mut options = self.clone();
         options.api.defaults = defaults;
         options
+    }
+
+    pub(crate) fn shares(&self, ingress: &IngressSettings) -> bool {
+        ingress.is_shared.unwrap_or(self.ingress_default_lb_mode == "shared")
+    }
+
+    /// Whether an Ingress's annotation or label goes to its Service.
+    pub(crate) fn copies(&self, key: &str) -> bool {
+        // Without their policy, the ranges would admit the clients that they are to keep out.
+        let key = if key == RANGES_POLICY { SOURCE_RANGES } else { key };
+        words(&self.ingress_lb_annotation_prefixes).any(|prefix| key.starts_with(prefix))
+    }
+
+    /// Whether an Ingress gets a load balancer of its own, with its [`SOURCE_RANGES`].
+    pub fn applies_source_ranges(&self, ingress: &IngressSettings) -> bool {
+        let has_balancer = !self.shares(ingress) && !ingress.is_node_port && !self.ingress_hostnetwork_enabled;
+        has_balancer && self.copies(SOURCE_RANGES)
     }
 
     /// Whether agents give CiliumEnvoyConfigs to Envoy.

@@ -64,6 +64,7 @@ pub(super) fn collect<'a>(
         }
         let own_sets = sets.remove(&(&*meta.namespace, &*meta.name)).unwrap_or_default();
         gateway.add_sets(plan, &own_sets, references, options);
+        gateway.close_if_unguarded(options);
         gateways.push(gateway);
     }
     gateways
@@ -178,6 +179,23 @@ impl<'a> Gateway<'a> {
         Ok(())
     }
 
+    /// Why the source ranges that it or its class asks for have no effect.
+    fn lost_source_ranges(&self, options: &Options) -> Option<Fault> {
+        let parameters = self.of_class.filter(|it| super::service::kind(it, options) != "LoadBalancer")?;
+        let annotated = self.spec.infrastructure.annotations.get(crate::SOURCE_RANGES);
+        let has_ranges = annotated.is_some_and(|list| !list.trim().is_empty())
+            || parameters.service.load_balancer_source_ranges.as_ref().is_some_and(|all| !all.is_empty());
+        let why = "only a load balancer applies source ranges, and it has none: remove them, and use the host firewall";
+        has_ranges.then(|| Fault::new("UnsupportedValue", why))
+    }
+
+    fn close_if_unguarded(&mut self, options: &Options) {
+        let lost = self.lost_source_ranges(options).filter(|_| options.defaults.have(NewDefault::AskedRestrictions));
+        if let Some(fault) = lost {
+            self.listeners.iter_mut().for_each(|entry| entry.mode = Err(fault.clone()));
+        }
+    }
+
     pub(super) fn claim_host_ports(&self, ports: &mut HostPorts<'_>) {
         if self.parameters.is_err() {
             return ports.keep(&self.owner_name(), &format!("the {}", self.meta));
@@ -232,7 +250,7 @@ impl<'a> Gateway<'a> {
         }
         let address = |value: &String| json!({"type": if value.parse::<IpAddr>().is_ok() { "IPAddress" } else { "Hostname" }, "value": value});
         let mut status = json!({
-            "conditions": self.conditions(pending.as_ref()), "listeners": self.listener_statuses(self.meta, pending.as_ref()),
+            "conditions": self.conditions(pending.as_ref(), options), "listeners": self.listener_statuses(self.meta, pending.as_ref()),
             "addresses": Vec::from_iter(addresses.iter().take(MAX_ADDRESSES).map(address)),
         });
         // Older definitions lack the field.
@@ -276,7 +294,7 @@ impl<'a> Gateway<'a> {
         (known.unwrap_or_default(), fault)
     }
 
-    fn conditions(&self, pending: Option<&Fault>) -> Vec<Value> {
+    fn conditions(&self, pending: Option<&Fault>, options: &Options) -> Vec<Value> {
         let meta = self.meta;
         let refused = self
             .listeners_of(meta)
@@ -301,6 +319,8 @@ impl<'a> Gateway<'a> {
         };
         let mut conditions = vec![accepted, meta.unless("Programmed", pending)];
         conditions.extend(self.client_certificate.as_ref().map(|it| meta.unless("ResolvedRefs", it.as_ref().err())));
+        let open = self.lost_source_ranges(options).filter(|_| !options.defaults.have(NewDefault::AskedRestrictions));
+        conditions.extend(open.map(|fault| meta.condition("PartiallyInvalid", true, fault.reason, &fault.message)));
         let frontend = &self.spec.tls.frontend;
         let mut validations =
             frontend.per_port.iter().map(|it| &it.tls).chain([&frontend.default]).flat_map(|it| &it.validation);

@@ -114,12 +114,18 @@ impl Hosts {
         let mut hosts: BTreeMap<Option<String>, Vec<Group>> = BTreeMap::new();
         for host in self.paths.keys().filter(|host| host.is_some()) {
             let Some(condition) = host.as_deref().and_then(with_one_label) else {
-                hosts.insert(host.clone(), vec![group(host, None)]);
+                // A browser tries the connection that it has for another host of the certificate.
+                let is_passed = matches!(self.tls.get(host), Some(Tls::Passed(Some(_))));
+                let is_misdirected = name == SECURE && is_passed && self.paths[host].is_empty();
+                hosts.insert(host.clone(), vec![if is_misdirected { respond(421, None) } else { group(host, None) }]);
                 continue;
             };
             // Names with more labels need the rules without a host, of which each wildcard must not get a copy.
             let place = if self.paths.contains_key(&None) { None } else { host.clone() };
-            hosts.entry(place).or_default().extend([group(host, Some(condition.clone())), not_found(condition)]);
+            hosts
+                .entry(place)
+                .or_default()
+                .extend([group(host, Some(condition.clone())), respond(404, Some(condition))]);
         }
         if self.paths.contains_key(&None) {
             hosts.entry(None).or_default().push(group(&None, None));
@@ -152,9 +158,9 @@ fn with_one_label(host: &str) -> Option<Condition> {
     Some(Condition { name: ":authority".into(), value: Comparison::Expression(pattern) })
 }
 
-fn not_found(host: Condition) -> Group {
-    let matches = Match { headers: vec![host], ..Match::all() };
-    [Rc::new(Route { matches, action: Action::Respond(404), handling: Arc::default(), owner: 0 })].into()
+fn respond(status: u16, host: Option<Condition>) -> Group {
+    let matches = Match { headers: Vec::from_iter(host), ..Match::all() };
+    [Rc::new(Route { matches, action: Action::Respond(status), handling: Arc::default(), owner: 0 })].into()
 }
 
 pub(super) fn wildcard_of(host: &str) -> Option<String> {

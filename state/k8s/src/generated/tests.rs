@@ -341,6 +341,18 @@ fn a_gateway_with_a_mistake_keeps_no_backend_whose_grant_has_gone() {
 }
 
 #[test]
+fn source_ranges_close_a_gateway_without_a_load_balancer() {
+    let mut values = open_gateway(&json!([plain(8080)]));
+    let gateway = values.iter_mut().find(|value| value["kind"] == "Gateway").unwrap();
+    gateway["spec"]["infrastructure"]["annotations"][gateway::SOURCE_RANGES] = "192.0.2.0/24".into();
+    for is_on_host in [false, true] {
+        let (plan, _) = plan_of(&values, &options(|it| it.gateway_api_hostnetwork_enabled = is_on_host));
+        assert_eq!(plan.objects.iter().all(|object| object["spec"]["resources"].is_null()), is_on_host);
+        assert_eq!(with_status(&plan, "applies source ranges").is_empty(), !is_on_host);
+    }
+}
+
+#[test]
 fn no_gateway_gets_a_port_that_nodes_need() {
     let options = options(|it| it.gateway_api_hostnetwork_enabled = true);
     for port in [2379, 6443, 10_000, 30_080] {

@@ -6,12 +6,12 @@ mod snippet;
 use std::sync::Arc;
 
 use k8s_openapi::api::networking::v1;
-use model::{Defaults, HttpPattern, Ingress, IngressPath, IngressTls, PathMatch, SecretName, ServiceName, ServiceRef};
+use model::{HttpPattern, Ingress, IngressPath, IngressTls, PathMatch, SecretName, ServiceName, ServiceRef};
 use serde_json::Value;
 
 use super::{ObjectKey, metadata};
 use crate::spelling::unknown;
-use crate::{Refused, Remark};
+use crate::{ParseOptions, Refused, Remark};
 
 /// Limit of the expressions of one Ingress, in instructions. Each is compiled three times, and all requests of the node wait.
 const MAX_EXPRESSIONS: usize = 50_000;
@@ -54,8 +54,8 @@ pub(super) fn is_default_class(value: &Value) -> bool {
     value["metadata"]["annotations"]["ingressclass.kubernetes.io/is-default-class"] == "true"
 }
 
-pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, Vec<Remark>), Refused> {
-    read(value, key, defaults).map_err(|mut refused| {
+pub(super) fn parse(value: &Value, key: &ObjectKey, options: &ParseOptions) -> Result<(Ingress, Vec<Remark>), Refused> {
+    read(value, key, options).map_err(|mut refused| {
         let all = serde_json::from_value(value["metadata"]["annotations"].clone()).unwrap_or_default();
         if let Some((_, name)) = annotations::guard(&all) {
             refused.rule += &format!(". Its annotation {name} guards NOTHING meanwhile");
@@ -64,7 +64,7 @@ pub(super) fn parse(value: &Value, key: &ObjectKey, defaults: Defaults) -> Resul
     })
 }
 
-fn read(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, Vec<Remark>), Refused> {
+fn read(value: &Value, key: &ObjectKey, options: &ParseOptions) -> Result<(Ingress, Vec<Remark>), Refused> {
     let object: v1::Ingress = metadata::typed(value)?;
     let mut remarks = metadata::misspelt::<v1::Ingress>(value);
     remarks.extend(unknown::<v1::IngressSpec>(&value["spec"], "spec"));
@@ -76,7 +76,7 @@ fn read(value: &Value, key: &ObjectKey, defaults: Defaults) -> Result<(Ingress, 
         created: value["metadata"]["creationTimestamp"].as_str().unwrap_or_default().to_owned(),
         has_class: class_of(value).is_some(),
         labels: object.metadata.labels.unwrap_or_default(),
-        settings: annotations::parse(&annotations, defaults, &mut remarks)?,
+        settings: annotations::parse(&annotations, options, &mut remarks)?,
         annotations,
         default_backend: spec.default_backend.map(|it| backend(&it, key, "spec.defaultBackend")).transpose()?,
         ..Ingress::default()

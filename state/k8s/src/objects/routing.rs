@@ -33,7 +33,7 @@ pub(super) fn parse(key: &ObjectKey, value: &Value, options: &ParseOptions) -> R
     }
     let (spec, remarks) = match key.kind {
         INGRESS_CLASS => (RoutingSpec::Class { is_default: ingress::is_default_class(value) }, Vec::new()),
-        Ingress::KIND => ingress::parse(value, key, options.defaults)
+        Ingress::KIND => ingress::parse(value, key, options)
             .map(|(ingress, remarks)| (RoutingSpec::Ingress(Arc::new(ingress)), remarks))?,
         _ => envoy_config::parse(value, key, options.defaults)
             .map(|(config, remarks)| (RoutingSpec::Config(Arc::new(config)), remarks))?,

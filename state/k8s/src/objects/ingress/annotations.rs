@@ -3,9 +3,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use model::{Defaults, IngressSettings, NewDefault};
+use gateway::SOURCE_RANGES;
+use model::{IngressSettings, NewDefault};
 
-use crate::{Refused, Remark};
+use crate::{ParseOptions, Refused, Remark};
 
 /// The second is the older one.
 const PREFIXES: [&str; 2] = ["ingress.cilium.io/", "io.cilium.ingress/"];
@@ -23,10 +24,12 @@ const NGINX_GUARDS: [&str; 6] = [
 ];
 /// Names those of them without which the Ingress may be served.
 const WAIVE: &str = "causeway/waive";
+/// Its name for [`SOURCE_RANGES`].
+const RANGES: &str = "load-balancer-source-ranges";
 
 pub(super) fn parse(
     all: &BTreeMap<String, String>,
-    defaults: Defaults,
+    options: &ParseOptions,
     remarks: &mut Vec<Remark>,
 ) -> Result<IngressSettings, Refused> {
     let mut settings = IngressSettings::default();
@@ -34,7 +37,8 @@ pub(super) fn parse(
     let mut remark =
         |key: &str, rule: &str| remarks.push(Remark { path: path(key), rule: rule.to_owned(), degrades: false });
     let guard = guard(all);
-    if let Some((key, name)) = guard.filter(|_| defaults.have(NewDefault::AskedRestrictions)) {
+    let closes = options.defaults.have(NewDefault::AskedRestrictions);
+    if let Some((key, name)) = guard.filter(|_| closes) {
         settings.is_closed = true;
         let rule = format!(
             "Causeway lacks this, so all requests get 403. To serve EVERYBODY, add the annotation `{WAIVE}: {name}`"
@@ -75,14 +79,27 @@ pub(super) fn parse(
             _ => remark(key, "it has no effect: docs/ingress.md lists the annotations that have"),
         }
     }
+    let has_ranges = all.get(SOURCE_RANGES).is_some_and(|list| !list.trim().is_empty());
+    let are_lost = options.gateway.as_ref().is_some_and(|gateway| !gateway.applies_source_ranges(&settings));
+    if has_ranges && are_lost && !is_waived(all, RANGES) {
+        settings.is_closed |= closes;
+        let result = if closes { "all requests get 403" } else { "it restricts NOTHING" };
+        let rule = format!(
+            "only a dedicated load balancer that gets this annotation applies it, so {result}. To serve EVERYBODY, add the \
+             annotation `{WAIVE}: {RANGES}`"
+        );
+        remark(SOURCE_RANGES, &rule);
+    }
     Ok(settings)
+}
+
+fn is_waived(all: &BTreeMap<String, String>, name: &str) -> bool {
+    all.get(WAIVE).is_some_and(|names| names.split(',').any(|waived| waived.trim() == name))
 }
 
 /// The key and the name of the first annotation that keeps clients out, and is not waived.
 pub(super) fn guard(all: &BTreeMap<String, String>) -> Option<(&String, &str)> {
-    let is_waived =
-        |name: &str| all.get(WAIVE).is_some_and(|names| names.split(',').any(|waived| waived.trim() == name));
-    all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(name))?)))
+    all.iter().find_map(|(key, value)| Some((key, guard_in(key, value).filter(|name| !is_waived(all, name))?)))
 }
 
 /// The name of an annotation, if it keeps clients out.

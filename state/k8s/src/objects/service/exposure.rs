@@ -10,7 +10,6 @@ use super::{ServiceStatus, balancer, restrictions};
 use crate::{ParseOptions, Refused, Remark};
 
 /// The annotation that preceded `spec.loadBalancerSourceRanges`.
-const SOURCE_RANGES: &str = "service.beta.kubernetes.io/load-balancer-source-ranges";
 const NOT_SERVED: &str = "has no effect without the agent's option kube-proxy-replacement";
 
 /// A mistake closes the Service to the outside, but leaves it its cluster IP.
@@ -86,8 +85,9 @@ fn read(
         exposure.class.clone_from(&spec.load_balancer_class);
         let mut ranges: Vec<&str> = spec.load_balancer_source_ranges.iter().flatten().map(String::as_str).collect();
         if ranges.is_empty() {
-            ranges
-                .extend(annotations.get(SOURCE_RANGES).into_iter().flat_map(|list| list.trim().split_terminator(',')));
+            ranges.extend(
+                annotations.get(gateway::SOURCE_RANGES).into_iter().flat_map(|list| list.trim().split_terminator(',')),
+            );
         }
         for range in ranges {
             let refused =

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeMap;
 
+use gateway::RANGES_POLICY;
 use ipnet::IpNet;
 use model::{Defaults, ExposedType, Exposure, NewDefault, Prefix, Requirement, Selector, SelectorKey};
 
 use crate::{Refused, Remark, label};
 
-const RANGES_POLICY: &str = "service.cilium.io/src-ranges-policy";
 const TYPE: &str = "service.cilium.io/type";
 /// Nodes have it as a label.
 const NODE: &str = "service.cilium.io/node";

@@ -515,3 +515,28 @@ fn too_many_closed_paths_close_their_hosts_without_expressions() {
     assert_eq!(answer(&made.objects[0], "a.test", "//1/a"), "403");
     assert!(answer(&made.objects[0], "other.test", "/a").starts_with("a:"));
 }
+
+#[test]
+fn source_ranges_go_to_a_load_balancer_with_their_policy_or_close_the_ingress() {
+    let mut guarded = of("a", "a.test", None);
+    guarded["metadata"]["annotations"] =
+        json!({gateway::SOURCE_RANGES: "192.0.2.0/24", gateway::RANGES_POLICY: "deny"});
+    let made = plan(std::slice::from_ref(&guarded), &options(|_| {}));
+    assert_eq!(made.objects[2]["metadata"]["annotations"], guarded["metadata"]["annotations"]);
+    assert!(answer(&made.objects[0], "a.test", "/a").starts_with("a:"));
+    let on_host = options(|it| it.ingress_hostnetwork_enabled = true);
+    for options in [shared(), on_host, options(|it| it.ingress_lb_annotation_prefixes.clear())] {
+        assert_eq!(answer(&plan(std::slice::from_ref(&guarded), &options).objects[0], "a.test", "/a"), "403");
+    }
+    guarded["metadata"]["annotations"]["causeway/waive"] = "load-balancer-source-ranges".into();
+    assert!(answer(&plan(&[guarded], &shared()).objects[0], "a.test", "/a").starts_with("a:"));
+}
+
+#[test]
+fn a_request_for_a_host_that_passes_tls_on_is_misdirected_on_another_connection() {
+    let mut passing = at(of("a", "bank.apps.test", None), "Prefix", "/");
+    passing["metadata"]["annotations"]["ingress.cilium.io/tls-passthrough"] = "enabled".into();
+    let mut made = Value::clone(&plan(&[passing, of("b", "b.apps.test", Some("*.apps.test"))], &shared()).objects[0]);
+    made["spec"]["resources"].as_array_mut().unwrap().remove(1);
+    assert_eq!(answer(&made, "bank.apps.test", "/"), "421");
+}
