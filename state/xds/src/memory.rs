@@ -191,7 +191,8 @@ mod tests {
             let resources = vec![json!({"@type": Kind::Listener.url(), "filter_chains": chains})];
             memory_of(&Checked { resources, ..Checked::default() }, 0)
         };
-        assert!(bytes(4000) > 85 << 20 && bytes(2) < 1 << 20);
+        assert!(bytes(4000) > 85 << 20);
+        assert_eq!(bytes(2) - bytes(1), STATISTICS);
     }
 
     /// Envoy grew by 290 MiB for the two copies of 640 mirrored clusters and 64 listeners.
