@@ -271,6 +271,9 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     }
     let remote = ipcache::resolve::<F>(&headers.destination);
     let limit = peer_behind(&remote).sent;
+    if skb.ingress_ifindex() != 0 && is_misled::<F>(headers, limit) {
+        return DROP;
+    }
     // The first fragment may have been dropped, and the others have most of the text.
     let is_bare_fragment = headers.is_later_fragment && limit == Protected::ALL && !Mark(skb.mark()).is_encrypted();
     if is_protected(headers, &headers.source, &remote, limit)
@@ -287,6 +290,17 @@ fn check_departure<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     } else {
         CONTINUE
     }
+}
+
+/// Whether a packet that has come encrypted would go on in the clear: its address has moved to another node, or the route to this
+/// node's pods is missing. `limit` is that of its destination.
+#[inline(always)]
+fn is_misled<F: FamilyMaps>(headers: &Headers<F>, limit: u8) -> bool {
+    let sender = ipcache::resolve::<F>(&headers.source);
+    let received = peer_behind(&sender).received;
+    let is_of_pod = sender.behind() != 0 && received >= Protected::PODS_AND_NODES;
+    (is_of_pod && limit != Protected::NOTHING)
+        || (received != Protected::NOTHING && is_own_pod::<F>(&headers.destination))
 }
 
 /// Routing sees the port of a reply before it is translated. If that is a clear one and the final one is not, it has chosen the card.

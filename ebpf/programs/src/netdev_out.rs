@@ -169,7 +169,11 @@ fn set_key_of_reply<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
     packet.begin_rewrite();
     packet.key = packet.flow.reversed(CtScope::OUT);
     let has_left_here = F::nat().get(&packet.key).is_some_and(|entry| entry.reply == 0 && entry.backend_id == 0);
-    if !has_left_here || !is_world(ipcache::resolve::<F>(&packet.saddr()).identity) {
+    if !has_left_here {
+        return false;
+    }
+    let source = ipcache::resolve::<F>(&packet.saddr());
+    if !is_world(source.identity) || source.tunnel != 0 {
         return false;
     }
     let node = ipcache::resolve::<F>(&packet.daddr()).behind();
@@ -206,7 +210,8 @@ fn is_left_beside_tunnel<F: Parse>(packet: &Packet<F>) -> bool {
 #[inline(never)]
 fn tunnel_to_node<F: Parse>(packet: &Packet<F>) -> u32 {
     let node = ipcache::resolve::<F>(&packet.daddr());
-    if is_remote_node(node.identity) { node.tunnel } else { 0 }
+    // A floating address has the identity of the world.
+    if is_remote_node(node.identity) || node.behind() == 0 { node.tunnel } else { 0 }
 }
 
 /// Returns whether the flow is one of those, and has the tunnel key with its client's identity.

@@ -149,6 +149,7 @@ fn wireguard_covers_gateways_with_native_routing() {
         ["--routing-mode=native", "--auto-direct-node-routes", "--enable-egress-gateway", "--enable-host-firewall"];
     Steps::on(|| Method::Wireguard.at_the_edge(&more))
         .in_both_families("replies", ways::the_replies_of_a_gateway_are_covered)
+        .step("a lost route", ways::a_node_sends_nothing_for_its_pods_to_a_router)
         .step("the host firewall", ways::the_host_firewall_admits_wireguard_from_any_address)
         .destructive_step("a lost address", ways::ipv4_outlives_the_nodes_address_of_ipv6)
         .run();
@@ -214,6 +215,7 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
     .in_both_families("UDP on a node", ways::a_server_of_udp_on_a_node_answers_from_the_asked_address)
+    .step("a floating backend", ways::a_backend_at_a_floating_address_is_covered)
     .step("UDP by its device", ways::a_server_of_udp_answers_through_the_device_that_was_asked)
     .in_both_families("errors", ways::errors_quote_only_headers)
     .in_both_families("forged for another node", ways::no_node_passes_on_a_packet_with_a_nodes_address)

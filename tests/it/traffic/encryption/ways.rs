@@ -527,3 +527,39 @@ pub(super) fn a_translated_clear_port_is_reached_encrypted(cluster: &Cluster) ->
     ensure!(failure.is_none(), "{failure:?}");
     heard.check_encrypted()
 }
+
+/// Regression: only addresses with the identity of a node took the tunnel.
+pub(super) fn a_backend_at_a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
+    const FLOATING: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 114);
+    let Cluster { outside, nodes: [_, other], mesh, .. } = cluster;
+    let mut tapped = Tapped::of(&mesh.plan);
+    tapped.nodes.push(FLOATING.into());
+    other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
+    let service = cluster.service(false, "", &json!({"type": "LoadBalancer"}))?;
+    cluster.set_backend(&service, (FLOATING, PORT).into())?;
+    wait_until("it answers, and nothing is in the clear", SETTLE, || {
+        let wiretap = Wiretap::at(tapped.clone())?;
+        outside.connect(service.balancer)?.echo()?;
+        let heard = wiretap.stop()?;
+        ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
+        Ok(())
+    })?;
+    other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
+}
+
+/// Regression: what it had decrypted followed that route in the clear.
+pub(super) fn a_node_sends_nothing_for_its_pods_to_a_router(cluster: &Cluster) -> Result<()> {
+    let Cluster { client, far, outside, nodes: [_, other], .. } = cluster;
+    let pod = far.ip(false);
+    other.run(&format!(
+        "ip route add {pod} via {} table 7; ip rule add priority 7 to {pod} table 7",
+        outside.ip(false)
+    ))?;
+    let (before, wiretap) = (dropped(&cluster.mesh, "east-2")?, Wiretap::start(&cluster.mesh.plan)?);
+    client.gets_no_answer(far.at(false, PORT))?;
+    let heard = wiretap.stop()?;
+    other.run("ip rule del priority 7; ip route flush table 7")?;
+    ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
+    ensure!(dropped(&cluster.mesh, "east-2")? > before, "no drop is counted");
+    Ok(())
+}
