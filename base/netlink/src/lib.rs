@@ -54,6 +54,6 @@ pub use rule::SourceRule;
 pub use shaping::TokenBucket;
 pub use sock_diag::{ConnectedSocket, connected_udp_sockets};
 pub use socket::Netlink;
-pub use sysctl::{read_sysctl, write_sysctl, write_sysctl_if_exists};
+pub use sysctl::{pin_sysctl, read_sysctl, write_sysctl, write_sysctl_if_exists};
 pub use underlay::{RouteSource, Underlay};
 pub use untracked_port::UntrackedPort;

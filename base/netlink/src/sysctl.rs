@@ -12,10 +12,18 @@ pub fn write_sysctl(key: &str, value: &str) -> Result<()> {
     if read_sysctl(key)? == value {
         return Ok(());
     }
+    pin_sysctl(key, value)
+}
+
+/// Writes it in any case. Until a device's parameter has been written, the kernel copies each new default to it, and announces nothing.
+///
+/// # Errors
+/// [`Error::Sysctl`] when it does not exist or refuses the value.
+pub fn pin_sysctl(key: &str, value: &str) -> Result<()> {
     fs::write(path(key), value).map_err(|source| Error::Sysctl { operation: "write", key: key.to_owned(), source })
 }
 
-/// The same, where a kernel without the parameter needs no setting; true when it exists.
+/// As [`write_sysctl`], where a kernel without the parameter needs no setting; true when it exists.
 ///
 /// # Errors
 /// [`Error::Sysctl`] when it refuses the value.

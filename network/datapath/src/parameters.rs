@@ -45,7 +45,7 @@ fn forward_ipv6() -> netlink::Result<()> {
 /// Parameters of a device of ours.
 pub(crate) fn of_device(device: &str) -> netlink::Result<()> {
     for (name, value) in [("rp_filter", "0"), ("accept_local", "1"), ("send_redirects", "0")] {
-        write_sysctl(&format!("net/ipv4/conf/{device}/{name}"), value)?;
+        netlink::pin_sysctl(&format!("net/ipv4/conf/{device}/{name}"), value)?;
     }
     Ok(())
 }

@@ -8,7 +8,7 @@ use crate::{
     pins::{SHARED_DEVICES, WIREGUARD_DEVICES},
     sys,
 };
-use netlink::{ChangedDevices, ParameterChanges, read_sysctl, write_sysctl_if_exists};
+use netlink::{ChangedDevices, ParameterChanges, pin_sysctl, read_sysctl, write_sysctl_if_exists};
 use tokio::io::unix::AsyncFd;
 
 /// The kernel goes by the larger value of `all` and of the device itself.
@@ -70,9 +70,8 @@ pub(crate) fn open_changed<'a>(changed: &ChangedDevices, pods: impl Iterator<Ite
 /// Turns the filter off on one device; true when it was on. A device that is gone has none.
 pub(crate) fn open(device: &str) -> netlink::Result<bool> {
     let key = format!("net/ipv4/conf/{device}/rp_filter");
-    match read_sysctl(&key) {
-        // Until it has been written, the kernel copies each later default to it, and announces nothing.
-        Ok(value) => Ok(write_sysctl_if_exists(&key, "0")? && value != "0"),
+    match read_sysctl(&key).and_then(|value| pin_sysctl(&key, "0").map(|()| value != "0")) {
+        Ok(was_on) => Ok(was_on),
         Err(error) if error.is_not_found() => Ok(false),
         Err(error) => Err(error),
     }

@@ -147,6 +147,9 @@ fn rp_filter_is_turned_off_again_whoever_turns_it_on() {
             run_client(node, &intent);
             intent.realized.reader().wait_for(|rows| rows.len() == 1).await;
             let devices = [&*pod, HOST_DEVICE, NET_DEVICE, VXLAN_DEVICE, "all"];
+            until(|| devices.iter().all(|device| read_sysctl(&key(device)).unwrap() == "0")).await;
+            write_sysctl(&key("default"), "2").unwrap();
+            assert_eq!(devices.map(|device| read_sysctl(&key(device)).unwrap()), ["0"; 5], "they follow the default");
             for value in ["0", "2", "1"] {
                 for device in devices {
                     write_sysctl(&key(device), value).unwrap();

@@ -123,7 +123,7 @@ impl Device {
         }
         if link.index != self.index {
             for (name, value) in [("rp_filter", "0"), ("accept_local", "1"), ("send_redirects", "0")] {
-                netlink::write_sysctl(&format!("net/ipv4/conf/{}/{name}", self.name), value)?;
+                netlink::pin_sysctl(&format!("net/ipv4/conf/{}/{name}", self.name), value)?;
             }
             // The kernel would give a TUN device an address, and ask for routers.
             netlink::write_sysctl_if_exists(&format!("net/ipv6/conf/{}/addr_gen_mode", self.name), "1")?;
