@@ -16,6 +16,8 @@ pub struct Ingress {
     pub labels: BTreeMap<String, String>,
     pub annotations: BTreeMap<String, String>,
     pub paths: Vec<IngressPath>,
+    /// Those of the rules without paths.
+    pub bare_hosts: Vec<String>,
     pub default_backend: Option<ServiceRef>,
     pub tls: Vec<IngressTls>,
     pub settings: IngressSettings,

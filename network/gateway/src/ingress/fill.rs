@@ -158,6 +158,9 @@ impl Filling<'_> {
         let own_count = all.len();
         all.extend(closed.beside(ingress, options).map(|rule| (&rule.host, Path { is_closed: true, ..of_rule(rule) })));
 
+        if self.keeps_hosts_apart() {
+            self.add_to_namespace(all.iter().filter(|(host, _)| host.is_none()).map(|(_, path)| path));
+        }
         let names: Vec<String> = owners::by_default_backend(ingress).map(str::to_owned).collect();
         let mut of_default_hosts = (self.keeps_hosts_apart() && !names.is_empty()).then(Vec::new);
         for (position, (host, path)) in all.into_iter().enumerate() {
@@ -172,6 +175,16 @@ impl Filling<'_> {
         }
         let namespace = Arc::clone(&ingress.namespace);
         self.listener.default_hosts.extend(of_default_hosts.map(|paths| DefaultHosts { namespace, names, paths }));
+    }
+
+    fn add_to_namespace<'p>(&mut self, for_all_hosts: impl Iterator<Item = &'p Path>) {
+        let namespace = &self.ingress.namespace;
+        let empty = || DefaultHosts { namespace: Arc::clone(namespace), names: Vec::new(), paths: Vec::new() };
+        let own = self.listener.of_namespaces.entry(Arc::clone(namespace)).or_insert_with(empty);
+        own.names.extend(owners::by_rules_for_all(self.ingress).map(str::to_owned));
+        for path in for_all_hosts {
+            add(&mut own.paths, path);
+        }
     }
 
     fn keeps_hosts_apart(&self) -> bool {

@@ -23,6 +23,8 @@ pub(super) struct Hosts {
     /// By host; `None` for all others.
     pub(super) paths: BTreeMap<Option<String>, Vec<Path>>,
     pub(super) default_hosts: Vec<DefaultHosts>,
+    /// The same for the rules without a host of each namespace.
+    pub(super) of_namespaces: BTreeMap<Arc<str>, DefaultHosts>,
     /// By server name; `None` for all others.
     pub(super) tls: BTreeMap<Option<String>, Tls>,
     /// The namespace of the oldest Ingress that serves a host with a certificate, also with one for a wider name.
@@ -32,7 +34,7 @@ pub(super) struct Hosts {
     pub(super) settings: Settings,
 }
 
-/// The hosts that an Ingress owns by a certificate and its default backend. No other namespace's wider rule gets their requests.
+/// The hosts that an Ingress owns without a path for them. No other namespace's wider rule gets their requests.
 #[derive(Debug)]
 pub(super) struct DefaultHosts {
     pub(super) namespace: Arc<str>,
@@ -71,7 +73,7 @@ impl Hosts {
     pub(super) fn has_host_that_needs(&self, name: &str) -> bool {
         let needs =
             |host: &String| host != name && self.tls_entry(host).is_some_and(|(its, _)| its.as_deref() == Some(name));
-        let by_default = self.default_hosts.iter().flat_map(|hosts| &hosts.names);
+        let by_default = self.all_default_hosts().flat_map(|hosts| &hosts.names);
         name.starts_with('*') && self.paths.keys().flatten().chain(by_default).any(needs)
     }
 
@@ -132,7 +134,7 @@ impl Hosts {
         }
         let mut table = RouteTable { name: name.to_owned(), hosts, ..RouteTable::default() };
         let mut seen = BTreeSet::new();
-        for hosts in &self.default_hosts {
+        for hosts in self.all_default_hosts() {
             let without_rule = hosts.names.iter().filter(|host| !self.has_rule_for(host, &hosts.namespace));
             let mut names = without_rule.filter(|host| seen.insert(*host)).cloned();
             if let Some(first) = names.next() {
@@ -141,6 +143,10 @@ impl Hosts {
             }
         }
         table
+    }
+
+    fn all_default_hosts(&self) -> impl Iterator<Item = &DefaultHosts> {
+        self.default_hosts.iter().chain(self.of_namespaces.values())
     }
 
     /// Whether a rule names the host, or one of this namespace its wildcard.

@@ -192,15 +192,25 @@ fn close_passthrough(listener: &mut Hosts, host: &str, owner: &Ingress) {
 }
 
 fn served_by(ingress: &Ingress) -> BTreeSet<&str> {
-    let has_rule_for_all = ingress.paths.iter().any(|path| path.host.is_none());
-    let by_that_rule = certified_by(ingress).filter(|host| has_rule_for_all && !host.starts_with('*'));
     let named = ingress.paths.iter().filter_map(|path| path.host.as_deref());
-    named.chain(by_default_backend(ingress)).chain(by_that_rule).collect()
+    named.chain(by_default_backend(ingress)).chain(by_rules_for_all(ingress)).collect()
 }
 
-/// The default backend gets the hosts that have a certificate. A wildcard there is no more than a certificate.
+/// The hosts that get its rules without a host, and its default backend.
 pub(super) fn by_default_backend(ingress: &Ingress) -> impl Iterator<Item = &str> {
-    certified_by(ingress).filter(|host| ingress.default_backend.is_some() && !host.starts_with('*'))
+    without_paths(ingress, true).filter(|_| ingress.default_backend.is_some())
+}
+
+/// The hosts that get the rules without a host of its whole namespace.
+pub(super) fn by_rules_for_all(ingress: &Ingress) -> impl Iterator<Item = &str> {
+    let has_rule_for_all = ingress.paths.iter().any(|path| path.host.is_none());
+    without_paths(ingress, has_rule_for_all).filter(|_| ingress.default_backend.is_none())
+}
+
+/// A wildcard there is no more than a certificate.
+fn without_paths(ingress: &Ingress, with_certified: bool) -> impl Iterator<Item = &str> {
+    let certified = certified_by(ingress).filter(move |_| with_certified);
+    ingress.bare_hosts.iter().map(String::as_str).chain(certified).filter(|host| !host.starts_with('*'))
 }
 
 fn certified_by(ingress: &Ingress) -> impl Iterator<Item = &str> {
@@ -226,6 +236,7 @@ pub(super) fn problem(host: &str, owner: &Ingress, is_enforced: bool) -> String 
 pub(super) fn without(ingress: &Ingress, is_taken: impl Fn(&str) -> bool) -> Ingress {
     let mut rest = ingress.clone();
     rest.paths.retain(|path| !path.host.as_deref().is_some_and(&is_taken));
+    rest.bare_hosts.retain(|host| !is_taken(host));
     // Another namespace's rule for a wildcard takes no certificate from the hosts within it.
     let kept = served_by(ingress).into_iter().filter(|host| !is_taken(host));
     for (host, wildcard) in kept.filter_map(|host| Some((host, wildcard_of(host).filter(|it| is_taken(it))?))) {

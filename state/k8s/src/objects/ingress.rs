@@ -87,6 +87,9 @@ fn read(value: &Value, key: &ObjectKey, options: &ParseOptions) -> Result<(Ingre
         remarks.extend(unknown::<v1::IngressRule>(&value["spec"]["rules"][index], &at));
         let host =
             rule.host.as_deref().filter(|it| !it.is_empty()).map(|it| host(it, &format!("{at}.host"))).transpose()?;
+        if rule.http.as_ref().is_none_or(|http| http.paths.is_empty()) {
+            ingress.bare_hosts.extend(host.clone());
+        }
         for (index, given) in rule.http.iter().flat_map(|http| &http.paths).enumerate() {
             let at = format!("{at}.http.paths[{index}]");
             let path = path(given, &at, &mut remarks)?;

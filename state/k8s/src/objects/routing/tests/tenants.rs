@@ -540,3 +540,34 @@ fn a_request_for_a_host_that_passes_tls_on_is_misdirected_on_another_connection(
     made["spec"]["resources"].as_array_mut().unwrap().remove(1);
     assert_eq!(answer(&made, "bank.apps.test", "/"), "421");
 }
+
+#[test]
+fn no_younger_ingress_of_another_namespace_gets_a_host_however_it_is_owned() {
+    let backend = json!({"service": {"name": "web", "port": {"number": 80}}});
+    let forms = |namespace: &str, host: &str, path: &str| {
+        let http = json!({"paths": [{"path": path, "pathType": "Prefix", "backend": backend}]});
+        let tls = json!([{"hosts": [host], "secretName": "cert"}]);
+        let specs = [
+            json!({"rules": [{"host": host, "http": http}]}),
+            json!({"rules": [{"host": host}], "defaultBackend": backend}),
+            json!({"rules": [{"host": host}, {"http": http}]}),
+            json!({"tls": tls, "defaultBackend": backend}),
+            json!({"tls": tls, "rules": [{"http": http}]}),
+        ];
+        specs.map(|spec| {
+            let mut object = of(namespace, "any", None);
+            object["metadata"]["annotations"]["ingress.cilium.io/force-https"] = "disabled".into();
+            object["spec"] = spec;
+            object["spec"]["ingressClassName"] = "cilium".into();
+            object
+        })
+    };
+    let rivals = ["shop.a.test", "*.a.test", "other.test"].map(|host| forms("b", host, "/login"));
+    for owner in forms("a", "shop.a.test", "/") {
+        for rival in rivals.as_flattened() {
+            let made = plan(&[owner.clone(), rival.clone()], &shared());
+            let found = answer(&made.objects[0], "shop.a.test", "/login");
+            assert!(found.starts_with("a:"), "{found} for {} beside {}", owner["spec"], rival["spec"]);
+        }
+    }
+}
