@@ -178,6 +178,9 @@ pub(super) fn unknown_pods_get_nothing(cluster: &Cluster, ipv6: bool) -> Result<
     for (to, arrives) in ips.into_iter().zip([false, true]) {
         let to: SocketAddr = to.parse()?;
         outside.run(&format!("ip address replace {} dev eth0 nodad", host(to.ip())))?;
+        // The kernel adds the local route of IPv6 a moment later, and only one datagram is sent.
+        let is_local = format!("ip route get {} | grep -q ^local", to.ip());
+        wait_until("the host has the address", SETTLE, || outside.run(&is_local))?;
         node.run(&format!("ip route replace {} via {}", host(to.ip()), outside.ip(ipv6)))?;
         let receiver = outside.enter(|| UdpSocket::bind(to))?;
         receiver.set_read_timeout(Some(Duration::from_millis(if arrives { 5000 } else { 500 })))?;
