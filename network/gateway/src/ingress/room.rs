@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use model::{Ingress, NewDefault, SecretName};
+use serde_json::Value;
 use tables::NamespaceLimit;
 
 use super::closed_paths::ClosedPaths;
@@ -116,9 +117,15 @@ fn cost(ingress: &Ingress, certified: &Certified<'_>, closed: &ClosedPaths<'_>, 
             alone.tls.insert(Some(host.clone()), Tls::Terminated((*first).clone()));
         }
     }
+    // With older defaults, an Ingress keeps the room that it had in 0.3.0.
+    let bytes: fn(&Value) -> usize = if options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+        resources::stored_bytes
+    } else {
+        |resource| resource.to_string().len()
+    };
     let measure = |hosts: &Hosts| {
         let listener = hosts.listener();
-        let text = resources::of(&listener).0.iter().map(resources::stored_bytes).sum();
+        let text = resources::of(&listener).0.iter().map(bytes).sum();
         Cost { text, memory: resources::size(&listener).memory() }
     };
     let before = measure(&alone);

@@ -39,6 +39,10 @@ impl<'a> Shared<'a> {
     /// The room of each Ingress is estimated. An object that cannot be written would freeze all, so the finished one is measured too.
     pub(super) fn make(&self) -> Made<'a> {
         let mut left_out = room::left_out(&self.ingresses, self.closed, self.options);
+        // Plain hosts store no object, and their older defaults had no such limit.
+        if self.holders.is_none() && !self.options.api.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+            return self.make_without(&self.ingresses, &left_out);
+        }
         loop {
             let made = self.make_without(&self.ingresses, &left_out);
             let measure: fn(&Made<'_>) -> usize = if made.note_bytes() > owners::MAX_NOTE_BYTES {

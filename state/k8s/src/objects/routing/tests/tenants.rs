@@ -435,6 +435,18 @@ fn letters_that_the_api_server_escapes_count_as_it_stores_them() {
 }
 
 #[test]
+fn older_defaults_count_escaped_letters_only_where_an_api_server_stores_them() {
+    let path = format!("/{}", "&".repeat(300_000));
+    let all = [at(of("a", "a.test", None), "Prefix", &path), of("b", "b.test", None)];
+    let older = options(|it| {
+        it.ingress_default_lb_mode = "shared".into();
+        it.api.defaults = model::Defaults::V0_3;
+    });
+    assert_eq!(losers(&plan(&all, &older)), [""; 0]);
+    assert_eq!(losers(&plan_after(new_operator(&[], &[]), &all, &older)), ["a"]);
+}
+
+#[test]
 fn the_note_of_the_owners_fits_into_an_annotation() {
     let many = |number: usize| {
         let mut object = of("a", &format!("{number}.test"), None);
