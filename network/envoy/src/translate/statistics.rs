@@ -12,6 +12,8 @@ const FOR_ROUTERS: &str = "x-envoy-upstream-alt-stat-name";
 /// The filters that take a name from a header or pass it on, by the end of their type.
 const READERS: [(&str, &str); 3] =
     [(".Router", FOR_ROUTERS), (".ExtAuthz", FOR_ROUTERS), (".HTTPFault", "x-envoy-downstream-service-cluster")];
+/// Filters that set no header for the router, by the end of their type.
+const INERT: [&str; 4] = [".Cors", ".GrpcWeb", ".grpc_stats.v3.FilterConfig", ".Router"];
 
 /// Takes any message of an object.
 pub(super) fn remove_naming_headers(message: &str, fields: &mut Fields) {
@@ -21,7 +23,7 @@ pub(super) fn remove_naming_headers(message: &str, fields: &mut Fields) {
     }
     let is_harmless = |header: &Value| !header["key"].as_str().is_some_and(|key| key.eq_ignore_ascii_case(FOR_ROUTERS));
     match message {
-        "HttpConnectionManager" => {
+        "HttpConnectionManager" if can_bring_a_name(fields) => {
             let filters = list(fields, "http_filters");
             *filters = filters.drain(..).flat_map(|it| [removal_before(&it), Some(it)]).flatten().collect();
         }
@@ -32,6 +34,16 @@ pub(super) fn remove_naming_headers(message: &str, fields: &mut Fields) {
         "GrpcService" => list(fields, "initial_metadata").retain(is_harmless),
         _ => {}
     }
+}
+
+/// Envoy itself removes the router's header unless the client is internal.
+/// A needless filter would end the open connections of Ingresses and Gateways when the defaults change.
+fn can_bring_a_name(manager: &mut Fields) -> bool {
+    let is_inert = |filter: &Value| {
+        let kind = filter["typed_config"]["@type"].as_str().unwrap_or_default();
+        INERT.iter().any(|end| kind.ends_with(end))
+    };
+    manager.contains_key("internal_address_config") || !list(manager, "http_filters").iter().all(is_inert)
 }
 
 fn removal_before(reader: &Value) -> Option<Value> {

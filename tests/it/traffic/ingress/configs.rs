@@ -152,7 +152,8 @@ pub(crate) fn of_a_rule_meet_the_http_rules_for_other_peers(cluster: &Cluster) -
 
 /// Regression: each value of that header took 9 KiB of Envoy for good.
 pub(crate) fn name_no_statistics_by_headers(cluster: &Cluster) -> Result<()> {
-    let mut counted = config("counted", Some("counted"), json!({"name": "demo/near:80", "type": "EDS"}));
+    let near = json!({"name": "demo/near:80", "type": "EDS"});
+    let mut counted = config("counted", Some("counted"), near.clone());
     let header = json!({"key": "x-envoy-upstream-alt-stat-name", "value": "by_a_header"});
     let mutations = json!({"mutations": {"request_mutations": [{"append": {"header": header}}]}});
     let filter = typed("extensions.filters.http.header_mutation.v3.HeaderMutation", mutations);
@@ -163,8 +164,18 @@ pub(crate) fn name_no_statistics_by_headers(cluster: &Cluster) -> Result<()> {
     route["route"]["request_mirror_policies"] = json!([{"cluster": "demo/far"}]);
     let off = typed("config.route.v3.FilterConfig", json!({"disabled": true}));
     counted["spec"]["resources"][1]["typed_per_filter_config"] = json!({"causeway.statistics": off});
-    let _file = Objects::new(cluster, "counted", &[service("counted", &json!({"app": "far"})), counted])?;
-    gets(&cluster.client, addresses(cluster, "demo/counted", false, 1)?.cluster_ip, "GET /", "near")?;
+    let plain = config("plain", Some("plain"), near.clone());
+    let mut internal = config("internal", Some("internal"), near);
+    let manager = &mut internal["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
+    manager["use_remote_address"] = true.into();
+    manager["internal_address_config"] = json!({"cidr_ranges": [{"address_prefix": "10.0.0.0", "prefix_len": 8}]});
+    let names = ["counted", "plain", "internal"];
+    let services = names.map(|name| service(name, &json!({"app": "far"})));
+    let _file = Objects::new(cluster, "counted", &[services, [counted, plain, internal]].concat())?;
+    for name in names {
+        let to = addresses(cluster, &format!("demo/{name}"), false, 1)?.cluster_ip;
+        gets(&cluster.client, to, "GET /\nx-envoy-upstream-alt-stat-name: by_a_header", "near")?;
+    }
     let page = wait_until("the mirror is answered", SETTLE, || {
         let page = cluster.nodes[0].run("curl -sS --noproxy '*' http://127.0.0.1:9964/metrics")?;
         let is_of_mirror = |line: &str| line.contains("rq_completed") && line.contains("counted/demo/far+detour");
