@@ -1,8 +1,11 @@
 //! Encryption between nodes, judged by a capture on the underlay and by what receivers get.
 
+mod addresses;
 mod by_hand;
 mod faults;
+mod forgery;
 mod keys;
+mod leaks;
 mod life;
 mod seen;
 pub(super) mod ways;
@@ -68,7 +71,7 @@ impl Method {
 fn wireguard_leaves_nothing_to_read_or_forge() {
     Steps::on(|| Method::Wireguard.cluster(&[]))
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 50))
-        .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .in_both_families("forged packets", forgery::forged_packets_are_dropped)
         .step("a deleted rule", faults::a_deleted_rule_comes_back)
         .step("an uplink that fails", faults::peers_return_from_an_uplink_that_fails)
         .step("a key that cannot be saved", keys::a_rotation_that_cannot_save_fails)
@@ -126,16 +129,16 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("DSR", balancing::direct_return)
         .in_both_families("DNS proxy", dns::is_transparent)
         .in_both_families("HTTP rules", http::ways::between_pods)
-        .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .in_both_families("forged packets", forgery::forged_packets_are_dropped)
         .in_both_families("fragments", ways::encrypted_fragments_pass)
-        .step("an external address", ways::an_external_address_is_covered)
-        .step("forged for a load balancer", ways::a_load_balancer_takes_no_forged_packet)
-        .step("a floating address", ways::a_floating_address_is_covered)
-        .step("a second subnet", ways::a_second_subnet_keeps_its_source)
-        .in_both_families("others' masquerading", ways::masquerading_by_others_gets_a_known_source)
-        .step("a clear source port", ways::a_clear_source_port_opens_nothing)
-        .in_both_families("fragments that are dropped", ways::no_fragment_of_a_dropped_datagram_leaves)
-        .step("a filter for ARP", ways::arp_is_answered_with_its_filter_on)
+        .step("an external address", addresses::an_external_address_is_covered)
+        .step("forged for a load balancer", forgery::a_load_balancer_takes_no_forged_packet)
+        .step("a floating address", addresses::a_floating_address_is_covered)
+        .step("a second subnet", addresses::a_second_subnet_keeps_its_source)
+        .in_both_families("others' masquerading", addresses::masquerading_by_others_gets_a_known_source)
+        .step("a clear source port", forgery::a_clear_source_port_opens_nothing)
+        .in_both_families("fragments that are dropped", leaks::no_fragment_of_a_dropped_datagram_leaves)
+        .step("a filter for ARP", addresses::arp_is_answered_with_its_filter_on)
         .step("a translated clear port", ways::a_translated_clear_port_is_reached_encrypted)
         .step("a node as a router", faults::a_node_passes_on_the_wireguard_of_others)
         .step("a VPN", faults::a_vpn_that_may_loop_is_named)
@@ -148,10 +151,10 @@ fn wireguard_covers_gateways_with_native_routing() {
     let more =
         ["--routing-mode=native", "--auto-direct-node-routes", "--enable-egress-gateway", "--enable-host-firewall"];
     Steps::on(|| Method::Wireguard.at_the_edge(&more))
-        .in_both_families("replies", ways::the_replies_of_a_gateway_are_covered)
-        .step("a lost route", ways::a_node_sends_nothing_for_its_pods_to_a_router)
-        .step("the host firewall", ways::the_host_firewall_admits_wireguard_from_any_address)
-        .destructive_step("a lost address", ways::ipv4_outlives_the_nodes_address_of_ipv6)
+        .in_both_families("replies", leaks::the_replies_of_a_gateway_are_covered)
+        .step("a lost route", leaks::a_node_sends_nothing_for_its_pods_to_a_router)
+        .step("the host firewall", addresses::the_host_firewall_admits_wireguard_from_any_address)
+        .destructive_step("a lost address", addresses::ipv4_outlives_the_nodes_address_of_ipv6)
         .run();
 }
 
@@ -159,7 +162,7 @@ fn wireguard_covers_gateways_with_native_routing() {
 fn wireguard_runs_over_ipv6() {
     Steps::on(|| Method::Wireguard.cluster(&["--underlay-protocol=ipv6"]))
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95 - 70))
-        .in_both_families("forged packets", ways::forged_packets_are_dropped)
+        .in_both_families("forged packets", forgery::forged_packets_are_dropped)
         .run();
 }
 
@@ -190,7 +193,7 @@ fn in_guest_ipsec_covers_native_routing() {
     // With native routing, IPsec covers only what is between pods, and nodes probe each other's pods.
     .step("pods", |cluster| ways::between_pods_encrypted(cluster, 1500 - 77))
     .in_both_families("node ports", ways::node_ports)
-    .in_both_families("forged packets", ways::forged_packets_are_dropped)
+    .in_both_families("forged packets", forgery::forged_packets_are_dropped)
     .step_mut("lost states", faults::lost_states_get_new_keys)
     .step("a rotation that is taken back", |cluster| faults::a_secret_that_returns_gets_new_keys(cluster, &file))
     .destructive_step("two secrets", |cluster| faults::one_id_with_two_secrets_is_named(cluster, &file))
@@ -210,17 +213,17 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("DNS proxy", dns::is_transparent)
     .in_both_families("HTTP rules", http::ways::between_pods)
     .in_both_families("a proxy to a node", ways::a_proxy_reaches_a_node)
-    .in_both_families("forged packets", ways::forged_packets_are_dropped)
-    .in_both_families("unknown pods", ways::unknown_pods_get_nothing)
+    .in_both_families("forged packets", forgery::forged_packets_are_dropped)
+    .in_both_families("unknown pods", leaks::unknown_pods_get_nothing)
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
-    .in_both_families("UDP on a node", ways::a_server_of_udp_on_a_node_answers_from_the_asked_address)
-    .step("a floating backend", ways::a_backend_at_a_floating_address_is_covered)
-    .step("UDP by its device", ways::a_server_of_udp_answers_through_the_device_that_was_asked)
-    .in_both_families("errors", ways::errors_quote_only_headers)
-    .in_both_families("forged for another node", ways::no_node_passes_on_a_packet_with_a_nodes_address)
-    .step("an external address", ways::an_external_address_is_covered)
-    .step("a floating address", ways::a_floating_address_is_covered)
+    .in_both_families("UDP on a node", addresses::a_server_of_udp_on_a_node_answers_from_the_asked_address)
+    .step("a floating backend", addresses::a_backend_at_a_floating_address_is_covered)
+    .step("UDP by its device", addresses::a_server_of_udp_answers_through_the_device_that_was_asked)
+    .in_both_families("errors", leaks::errors_quote_only_headers)
+    .in_both_families("forged for another node", forgery::no_node_passes_on_a_packet_with_a_nodes_address)
+    .step("an external address", addresses::an_external_address_is_covered)
+    .step("a floating address", addresses::a_floating_address_is_covered)
     .run();
 }
 
