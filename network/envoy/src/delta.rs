@@ -3,6 +3,10 @@
 //! Each resource is sent in a response of its own, so a refusal names it and harms no other. Envoy would go on with the version
 //! before a refused one, which may allow more. So a refused resource of a policy counts as deleted, and deleted routes deny
 //! everything. One of a CiliumEnvoyConfig stays as Envoy has it, and a table that namespaces share is searched for its bad routes.
+//!
+//! Some refused clusters stay warming, and while any cluster warms Envoy answers no response with clusters, not even by a refusal.
+//! So refused clusters are removed, and a fence finds those whose refusal cannot arrive: Envoy reads responses in order, and
+//! asks for the endpoints of each cluster that it takes before it answers a later response of another kind.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +14,8 @@ use crate::pb::{self, DeltaRequest, DeltaResponse};
 use crate::resource::{Key, Kind, Resource};
 use crate::route_search::{RefusedRoute, RouteSearch};
 use crate::translate::closed_routes;
+
+const NOT_TAKEN: &str = "its log says why";
 
 #[derive(Default)]
 pub(crate) struct Delta {
@@ -44,6 +50,14 @@ struct Session {
     probing: BTreeMap<String, (Key, RouteSearch)>,
     /// What finished ones have found, by table.
     refused_routes: Vec<(Key, Vec<RefusedRoute>)>,
+    fence: Option<Fence>,
+}
+
+/// An empty response that waits for its answer.
+struct Fence {
+    nonce: String,
+    /// The endpoints that Envoy has not asked for, though their clusters were sent before.
+    awaited: Vec<Key>,
 }
 
 impl Delta {
@@ -76,8 +90,19 @@ impl Delta {
     pub(crate) fn handle(&mut self, request: DeltaRequest) {
         let (Some(kind), session) = (Kind::of_url(&request.type_url), &mut self.session) else { return };
         session.asked.entry(kind).or_default();
+        // It asks for clusters first, unless one was warming when it connected.
+        if kind == Kind::Listener {
+            session.asked.entry(Kind::Cluster).or_insert(true);
+        }
         let refusal = request.refusal.map(|refusal| String::from_utf8_lossy(&refusal.message).into_owned());
-        if let Some((key, mut search)) = session.probing.remove(&request.nonce) {
+        if let Some(fence) = session.fence.take_if(|fence| fence.nonce == request.nonce) {
+            for endpoints in fence.awaited.iter().filter(|key| self.wanted.contains_key(key)) {
+                if !session.subscribed.contains(endpoints) {
+                    session.refused.entry(cluster_of(endpoints)).or_insert_with(|| NOT_TAKEN.to_owned());
+                    session.unsent.insert(cluster_of(endpoints));
+                }
+            }
+        } else if let Some((key, mut search)) = session.probing.remove(&request.nonce) {
             // Envoy accepts a probe only if it no longer uses the table.
             if let Some(why) = refusal {
                 if let Some(found) = search.handle_answer(why) {
@@ -94,7 +119,8 @@ impl Delta {
                     session.begin_search(wanted);
                     session.unsent.insert(key);
                 }
-                None => drop(session.refused.remove(&key)),
+                // A cluster may have been removed before this answer came.
+                None => session.unsent.extend(session.refused.remove(&key).map(|_| key)),
             }
         }
         for key in request.unsubscribe.into_iter().map(|name| Key(kind, name)) {
@@ -117,17 +143,11 @@ impl Delta {
         // A listener that goes may have the port of one that comes.
         let (mut first, mut responses, mut last) = (Vec::new(), Vec::new(), Vec::new());
         // No route leads to a cluster before it has its backends, and no cluster goes before the routes to it.
-        let is_awaited = |key: &Key| {
-            key.0 == Kind::Endpoints
-                && self.wanted.contains_key(key)
-                && !self.session.subscribed.contains(key)
-                && !self.session.is_orphan(key)
-        };
-        let has_cold_cluster = self.lacks_endpoints || self.session.unsent.iter().any(is_awaited);
+        let has_cold_cluster = self.lacks_endpoints || self.awaited_endpoints().next().is_some();
         for key in std::mem::take(&mut self.session.unsent) {
             let session = &self.session;
             let goes = matches!(key.0, Kind::Cluster | Kind::Endpoints) && !self.wanted.contains_key(&key);
-            if key.is_of_config() && session.refused.contains_key(&key) {
+            if key.is_of_config() && session.refused.get(&key).is_some_and(|why| !self.must_go(&key, why)) {
                 continue;
             }
             if key.is_of_config() && has_cold_cluster && (goes || matches!(key.0, Kind::Listener | Kind::Routes)) {
@@ -176,7 +196,41 @@ impl Delta {
                 });
             }
         }
+        responses.extend(self.fence());
         responses
+    }
+
+    fn awaited_endpoints(&self) -> impl Iterator<Item = &Key> {
+        self.session.unsent.iter().filter(|key| {
+            key.0 == Kind::Endpoints
+                && self.wanted.contains_key(key)
+                && self.wanted.contains_key(&cluster_of(key))
+                && !self.session.subscribed.contains(key)
+                && !self.session.is_orphan(key)
+        })
+    }
+
+    /// Whether a refused resource is a cluster that may stay warming, or whose earlier version would get no more backends.
+    fn must_go(&self, key: &Key, why: &str) -> bool {
+        let prefix = format!("{}/", key.1);
+        let later = self.wanted.range(Key(Kind::Endpoints, prefix.clone())..).map(|(key, _)| key);
+        let mut within = later.take_while(|it| it.0 == Kind::Endpoints && it.1.starts_with(&prefix));
+        let is_for_balancing = why.contains("maglev") || why.contains("ring hash");
+        key.0 == Kind::Cluster && (is_for_balancing || within.any(|endpoints| cluster_of(endpoints) == *key))
+    }
+
+    /// An Envoy that starts asks for listeners once it has begun with all clusters.
+    fn fence(&mut self) -> Option<DeltaResponse> {
+        if self.session.fence.is_some() || !self.session.asked.contains_key(&Kind::Listener) {
+            return None;
+        }
+        let awaited: Vec<Key> = self.awaited_endpoints().cloned().collect();
+        if awaited.is_empty() {
+            return None;
+        }
+        let response = self.session.empty_response(Kind::Listener);
+        self.session.fence = Some(Fence { nonce: response.nonce.clone(), awaited });
+        Some(response)
     }
 
     /// The next one of each search.
@@ -235,12 +289,14 @@ impl Session {
         self.refused.iter().filter(move |(key, why)| key.0 == Kind::Listener && is_in_use(why)).map(|(key, _)| key)
     }
 
-    /// The names of routes begin with that of their listener, and those of endpoints with that of their cluster.
+    /// The names of routes begin with that of their listener.
     fn is_orphan(&self, key: &Key) -> bool {
-        let parent = if key.0 == Kind::Endpoints { Kind::Cluster } else { Kind::Listener };
+        if key.0 == Kind::Endpoints {
+            return self.refused.contains_key(&cluster_of(key));
+        }
         self.refused
             .keys()
-            .any(|of| of.0 == parent && key.1.strip_prefix(&of.1).is_some_and(|rest| rest.starts_with('/')))
+            .any(|of| of.0 == Kind::Listener && key.1.strip_prefix(&of.1).is_some_and(|rest| rest.starts_with('/')))
     }
 
     /// One search of a table runs at a time, and to its end, or a namespace that keeps changing would keep it from finding anything.
@@ -267,9 +323,7 @@ impl Session {
     }
 
     fn response(&mut self, Key(kind, name): &Key, resource: Option<Resource>) -> DeltaResponse {
-        self.responses += 1;
-        let mut response =
-            DeltaResponse { type_url: kind.url(), nonce: self.responses.to_string(), ..DeltaResponse::default() };
+        let mut response = self.empty_response(*kind);
         match resource {
             Some(Resource { version, body, .. }) => {
                 let body = Some(pb::Typed { type_url: kind.url(), value: body });
@@ -279,99 +333,18 @@ impl Session {
         }
         response
     }
+
+    fn empty_response(&mut self, kind: Kind) -> DeltaResponse {
+        self.responses += 1;
+        DeltaResponse { type_url: kind.url(), nonce: self.responses.to_string(), ..DeltaResponse::default() }
+    }
+}
+
+/// The name of endpoints is that of their cluster and one more part.
+fn cluster_of(endpoints: &Key) -> Key {
+    let (cluster, _) = endpoints.1.rsplit_once('/').unwrap_or_default();
+    Key(Kind::Cluster, cluster.to_owned())
 }
 
 #[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn ask(kind: Kind) -> DeltaRequest {
-        DeltaRequest { type_url: kind.url(), ..DeltaRequest::default() }
-    }
-
-    /// The names that are sent, and with a minus those that are removed.
-    fn sent(responses: &[DeltaResponse]) -> Vec<String> {
-        let names = responses.iter().flat_map(|response| {
-            let removed = response.removed.iter().map(|name| format!("-{name}"));
-            response.resources.iter().map(|resource| resource.name.clone()).chain(removed)
-        });
-        names.collect()
-    }
-
-    #[test]
-    fn an_envoy_keeps_what_it_has_until_all_is_known() {
-        let (mut delta, kept) = (Delta::default(), Resource::new(Kind::Listener, "kept", json!({})));
-        let initial_versions = [("kept".to_owned(), kept.version.clone()), ("old".to_owned(), "1".to_owned())].into();
-        delta.handle(DeltaRequest { initial_versions, ..ask(Kind::Listener) });
-        let first = delta.responses();
-        assert!(first.len() == 1 && sent(&first).is_empty(), "it starts only after an answer");
-        delta.upsert(kept);
-        assert!(delta.responses().is_empty() && delta.is_settled());
-        delta.complete();
-        assert_eq!(sent(&delta.responses()), ["-old"]);
-    }
-
-    #[test]
-    fn a_route_changes_between_the_coming_of_its_cluster_and_the_going_of_the_old_one() {
-        let mut delta = Delta::default();
-        let subscribe = |kind, name: &str| DeltaRequest { subscribe: vec![name.to_owned()], ..ask(kind) };
-        delta.complete();
-        delta.handle(ask(Kind::Cluster));
-        delta.handle(subscribe(Kind::Routes, "config/routes"));
-        delta.upsert(Resource::new(Kind::Cluster, "config/old", json!({})));
-        delta.responses();
-        delta.delete(&Key(Kind::Cluster, "config/old".to_owned()));
-        for (kind, name) in
-            [(Kind::Routes, "config/routes"), (Kind::Cluster, "config/new"), (Kind::Endpoints, "config/new/1")]
-        {
-            delta.upsert(Resource::new(kind, name, json!({})));
-        }
-        assert_eq!(sent(&delta.responses()), ["config/new"]);
-        delta.handle(subscribe(Kind::Endpoints, "config/new/1"));
-        assert_eq!(sent(&delta.responses()), ["config/new/1", "config/routes", "-config/old"]);
-    }
-
-    #[test]
-    fn a_listener_gets_the_port_that_another_gives_up() {
-        let mut delta = Delta::default();
-        let listener = |name| Resource::new(Kind::Listener, name, json!({}));
-        delta.complete();
-        delta.handle(ask(Kind::Listener));
-        delta.upsert(listener("config/z"));
-        delta.responses();
-        delta.upsert(listener("config/a"));
-        let nonce = delta.responses().remove(0).nonce;
-        let refusal = Some(pb::Refusal { message: "'config/a' has duplicate address '0.0.0.0:80'".into() });
-        delta.handle(DeltaRequest { nonce, refusal, ..ask(Kind::Listener) });
-        assert!(delta.responses().is_empty() && delta.lacks_ports());
-
-        delta.delete(&listener("config/z").key);
-        delta.upsert(listener("config/b"));
-        let mut responses = delta.responses();
-        assert_eq!(sent(&responses), ["-config/z", "config/b", "config/a"]);
-        delta.handle(DeltaRequest { nonce: responses.remove(2).nonce, ..ask(Kind::Listener) });
-        assert!(delta.refusals().is_empty());
-    }
-
-    #[test]
-    fn refused_routes_are_replaced_by_closed_ones() {
-        let mut delta = Delta::default();
-        delta.upsert(Resource::new(Kind::Routes, "a", json!({})));
-        assert!(delta.responses().is_empty() && !delta.is_settled(), "Envoy has not asked yet");
-        delta.handle(DeltaRequest { subscribe: vec!["a".to_owned()], ..ask(Kind::Routes) });
-        let nonce = delta.responses().remove(0).nonce;
-        delta.handle(DeltaRequest {
-            nonce,
-            refusal: Some(pb::Refusal { message: b"cut within \xc3"[..].into() }),
-            ..ask(Kind::Routes)
-        });
-        let closed = delta.responses().remove(0);
-        assert_eq!((&closed.resources[0].version, delta.refusals().len()), (&closed_routes("a").version, 1));
-        delta.handle(DeltaRequest { nonce: closed.nonce, ..ask(Kind::Routes) });
-        assert!(delta.responses().is_empty() && delta.is_settled());
-        delta.upsert(Resource::new(Kind::Routes, "a", json!({"validate_clusters": false})));
-        assert!(delta.refusals().is_empty() && sent(&delta.responses()) == ["a"]);
-    }
-}
+mod tests;

@@ -81,6 +81,27 @@ pub(crate) fn take_their_services_and_harm_no_other(cluster: &Cluster) -> Result
     gets(&cluster.far, two, "GET /far", "far").map(drop)
 }
 
+/// Regression: Envoy kept them warming and answered for no more clusters, so no route of any namespace changed.
+pub(crate) fn with_refused_clusters_hold_no_change_back(cluster: &Cluster) -> Result<()> {
+    let without_prime = |name: &str| {
+        let table = json!({"table_size": 1000});
+        config(
+            name,
+            None,
+            json!({"name": "demo/near:80", "type": "EDS", "lb_policy": "MAGLEV", "maglev_lb_config": table}),
+        )
+    };
+    let _bad = Objects::new(cluster, "no-primes", &["one", "two", "three"].map(without_prime))?;
+    let later = config("later", Some("later"), json!({"name": "demo/near:80", "type": "EDS"}));
+    let _later = Objects::new(cluster, "later", &[service("later", &json!({"app": "near"})), later])?;
+    gets(&cluster.client, addresses(cluster, "demo/later", false, 1)?.cluster_ip, "GET /far", "far")?;
+    wait_until("each has Envoy's reason", SETTLE, || {
+        let alarms = cluster.causeway("statedb show alarms")?;
+        ensure!(alarms.lines().filter(|alarm| alarm.contains("must be prime")).count() == 3, "{alarms}");
+        Ok(())
+    })
+}
+
 /// No route that is made for an Ingress or a Gateway is known to be refused, so the object only claims to be made for one.
 pub(crate) fn that_are_shared_lose_only_refused_routes(cluster: &Cluster) -> Result<()> {
     let near = json!({"name": "near", "type": "EDS", "eds_cluster_config": {"service_name": "demo/near:80"}});
