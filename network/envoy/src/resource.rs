@@ -25,7 +25,7 @@ pub(crate) struct Resource {
 }
 
 /// A few characters that stand for a text.
-pub(crate) fn digest(text: &str) -> String {
+pub(crate) fn digest(text: impl AsRef<[u8]>) -> String {
     Sha256::digest(text)[..8].iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
@@ -39,7 +39,7 @@ impl Resource {
     pub(crate) fn try_new(kind: Kind, name: &str, mut fields: Value) -> Result<Self, xds::Invalid> {
         fields[if kind == Kind::Endpoints { "cluster_name" } else { "name" }] = name.into();
         let body = xds::encode(kind, &fields)?.into();
-        Ok(Self { key: Key(kind, name.to_owned()), version: digest(&fields.to_string()), body, shared_table: None })
+        Ok(Self { key: Key(kind, name.to_owned()), version: digest(fields.to_string()), body, shared_table: None })
     }
 
     pub(crate) fn try_shared_table(name: &str, fields: Value) -> Result<Self, xds::Invalid> {

@@ -30,7 +30,7 @@ pub(crate) struct RefusedRoute {
 
 /// Stands for a route, in whichever table.
 pub(crate) fn key_of(route: &Value) -> Key {
-    Key(Kind::Routes, digest(&route.to_string()))
+    Key(Kind::Routes, digest(route.to_string()))
 }
 
 impl RouteSearch {

@@ -3,6 +3,7 @@
 mod chains;
 mod clusters;
 mod config;
+mod contexts;
 mod dot_segments;
 mod joined_headers;
 mod refused_routes;
@@ -72,6 +73,8 @@ pub(crate) struct Translation<'a> {
     pub(crate) referenced_bytes: usize,
     /// The resources of Secrets that have passed their checks, with the memory for each use.
     checked: BTreeMap<String, usize>,
+    /// That of the present context of TLS.
+    group: Option<contexts::Group>,
 }
 
 /// The resources that belong to no listener for policy.
@@ -113,6 +116,7 @@ impl<'a> Translation<'a> {
             problems,
             referenced_bytes: 0,
             checked: BTreeMap::new(),
+            group: None,
         }
     }
 

@@ -9,10 +9,15 @@ use crate::resource::{Key, Kind, Resource};
 
 #[derive(Default)]
 pub(crate) struct Unusable {
-    /// The refused version of each, and Envoy's reason.
-    secrets: BTreeMap<Key, (String, String)>,
+    /// The last two of each, because its stand-in may be refused too.
+    secrets: BTreeMap<Key, Vec<Refusal>>,
     /// Envoy's reason, by [`crate::route_search::key_of`].
     routes: BTreeMap<Key, String>,
+}
+
+struct Refusal {
+    version: String,
+    why: String,
 }
 
 impl Unusable {
@@ -21,7 +26,9 @@ impl Unusable {
         let mut new = Vec::new();
         for (key, why) in delta.refusals().iter().filter(|(key, _)| key.0 == Kind::Secret) {
             let Some(resource) = delta.wanted(key).filter(|resource| self.reason(resource).is_none()) else { continue };
-            self.secrets.insert(key.clone(), (resource.version.clone(), why.trim().to_owned()));
+            let refusals = self.secrets.entry(key.clone()).or_default();
+            refusals.insert(0, Refusal { version: resource.version.clone(), why: why.trim().to_owned() });
+            refusals.truncate(2);
             new.push(key.clone());
         }
         for (table, routes) in delta.take_refused_routes() {
@@ -32,8 +39,8 @@ impl Unusable {
     }
 
     pub(crate) fn reason(&self, secret: &Resource) -> Option<&str> {
-        let (version, why) = self.secrets.get(&secret.key)?;
-        (*version == secret.version).then_some(why)
+        let refusals = self.secrets.get(&secret.key)?;
+        refusals.iter().find(|refusal| refusal.version == secret.version).map(|refusal| refusal.why.as_str())
     }
 
     pub(crate) fn has_routes(&self) -> bool {

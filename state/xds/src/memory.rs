@@ -22,8 +22,8 @@ const USUAL_NAME: usize = 64;
 /// Each cluster has its own record of each backend.
 pub const PER_BACKEND: usize = 1536;
 pub const PER_BYTE_OF_JSON: usize = 10;
-/// Each context of TLS parses the authorities that it trusts for itself.
-pub const PER_BYTE_OF_AUTHORITIES: usize = 4;
+/// Each context of TLS parses the authorities that it trusts for itself, and one with a certificate has its own two copies of their text.
+pub const PER_BYTE_OF_AUTHORITIES: usize = 6;
 const PER_BYTE_OF_CHAIN: usize = 2;
 /// For a certificate within an object, whose names nobody counts.
 const PER_BYTE_OF_NAMES: usize = 16;

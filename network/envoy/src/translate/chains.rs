@@ -33,7 +33,7 @@ impl Translation<'_> {
         secure.sort_by_key(|rules| (rules.terminating.is_none(), rules.server_names.is_empty()));
         let mut all = vec![json!({"name": CLOSED})];
         let mut add = |mut chain: Value, of: &str| {
-            let name = digest(&format!("{chain}{of}"));
+            let name = digest(format!("{chain}{of}"));
             chain["name"] = name.clone().into();
             all.extend(Some(chain).filter(|chain| !all.contains(chain)));
             name

@@ -163,9 +163,7 @@ impl Translation<'_> {
                 }
                 // Inline routes would be refused if they came before their clusters.
                 "RouteConfiguration" => drop(fields.insert("validate_clusters".to_owned(), false.into())),
-                "CommonTlsContext" | "CommonTlsContext.CombinedCertificateValidationContext" => {
-                    lacks_secret |= !self.localise_secrets(instance, all, fields);
-                }
+                "CommonTlsContext" => lacks_secret |= !self.localise_secrets(instance.config, all, fields),
                 "FilterChain" => {
                     if std::mem::take(&mut lacks_secret) {
                         // Without its match, its clients would get another chain, which may ask less of them.
@@ -187,34 +185,6 @@ impl Translation<'_> {
         routes
     }
 
-    /// Returns whether all are there.
-    fn localise_secrets(&mut self, instance: &Instance<'_>, all: &[Value], context: &mut Fields) -> bool {
-        let mut are_there = true;
-        for (field, value) in context {
-            let (configs, is_certificate) = match (field.as_str(), value) {
-                ("tls_certificate_sds_secret_configs", Value::Array(configs)) => (configs.as_mut_slice(), true),
-                ("validation_context_sds_secret_config", config) => (std::slice::from_mut(config), false),
-                _ => continue,
-            };
-            let has_several = configs.len() > 1;
-            for config in configs {
-                let name = config["name"].as_str().unwrap_or_default();
-                let found = match all.iter().any(|it| Kind::of(it) == Some(Kind::Secret) && it["name"] == name) {
-                    true => Some(format!("{}/{name}", self.name).into()),
-                    false => xds::secret_of(name, &instance.config.name.namespace).ok().and_then(|name| {
-                        let found = self.tls_secret(&instance.config.name, &name, is_certificate);
-                        if found.is_none() && has_several { self.stand_in(&instance.config.name, &name) } else { found }
-                    }),
-                };
-                are_there &= found.is_some();
-                // The other chains of a listener must not wait for ever for a Secret that Envoy refuses.
-                let source = json!({"ads": {}, "initial_fetch_timeout": "1s"});
-                *config = json!({"name": found.unwrap_or("missing".into()), "sds_config": source});
-            }
-        }
-        are_there
-    }
-
     fn complete_cluster(&mut self, instance: &Instance<'_>, own: &str, cluster: &mut Value) {
         let options = [(SOL_SOCKET, SO_MARK, instance.mark), (0, IP_BIND_ADDRESS_NO_PORT, 1)].map(
             |(level, name, value)| json!({"level": level, "name": name, "int_value": value, "state": "STATE_PREBIND"}),
@@ -234,7 +204,7 @@ impl Translation<'_> {
             .and_then(|it| xds::backends_of(it, &instance.config.name.namespace).ok());
         if let Some((service, port)) = named {
             // A changed cluster waits for endpoints, and asks for them only if it does not know their name.
-            let name = format!("{own}/{}", digest(&cluster.to_string()));
+            let name = format!("{own}/{}", digest(cluster.to_string()));
             cluster["eds_cluster_config"] = json!({"service_name": name, "eds_config": from_agent()});
             let listed =
                 instance.config.backend_ports.iter().filter(|it| it.service == service).map(|it| it.port.clone());

@@ -51,7 +51,7 @@ impl Translation<'_> {
         if tls.certificate.is_some() || tls.private_key.is_some() {
             common["tls_certificate_sds_secret_configs"] = json!([self.certificate(tls)?]);
         }
-        let name = format!("{}/to/{}", self.name, digest(&common.to_string()));
+        let name = format!("{}/to/{}", self.name, digest(common.to_string()));
         // Rules with the same Secret share the cluster.
         if self.resources.iter().any(|known| known.key.1 == name) {
             self.referenced_bytes = counted;
@@ -74,6 +74,17 @@ impl Translation<'_> {
         let secret = self.settings.secret_copies.source_of(config, name);
         let tls = TlsSecret { secret, certificate: None, private_key: None, trusted_ca: None };
         Some(if is_certificate { self.certificate(&tls) } else { self.authority(&tls) }?["name"].take())
+    }
+
+    /// The same for a secret among the object's own resources.
+    pub(super) fn inline_secret(&mut self, name: &str, secret: &Value) -> Option<Value> {
+        if self.group.is_none() {
+            return Some(format!("{}/{name}", self.name).into());
+        }
+        let mut fields = secret.clone();
+        fields.as_object_mut()?.remove("@type");
+        let resource = Resource::try_new(Kind::Secret, &self.name_in_group(name), fields).ok()?;
+        Some(self.take_unless_refused(name, resource)?["name"].take())
     }
 
     /// Takes the place of one of several certificates while it cannot be used, so that the others' connections go on.
@@ -151,7 +162,14 @@ impl Translation<'_> {
     }
 
     fn name_of(&self, secret: &SecretName, keys: &str) -> String {
-        format!("{}/{secret}/{keys}", self.name)
+        self.name_in_group(&format!("{secret}/{keys}"))
+    }
+
+    fn name_in_group(&self, name: &str) -> String {
+        match &self.group {
+            Some(group) => format!("{}/{name}/{}", self.name, group.name),
+            None => format!("{}/{name}", self.name),
+        }
     }
 
     /// Counts one more use of a Secret that has its resource, and returns the reference to it.
@@ -163,15 +181,21 @@ impl Translation<'_> {
 
     /// It is a resource of its own, so that a renewal closes no connection.
     fn secret(&mut self, secret: &SecretName, keys: &str, fields: Value) -> Option<Value> {
-        let name = self.name_of(secret, keys);
-        let resource = Resource::new(Kind::Secret, &name, fields);
+        let resource = Resource::new(Kind::Secret, &self.name_of(secret, keys), fields);
+        self.take_unless_refused(&secret.to_string(), resource)
+    }
+
+    fn take_unless_refused(&mut self, secret: &str, mut resource: Resource) -> Option<Value> {
+        resource.version.extend(self.group.as_ref().map(|group| group.version.as_str()));
         if let Some(why) = self.unusable.reason(&resource) {
-            self.problems.push(format!("cannot use the Secret {secret}, which Envoy refuses: {why}"));
+            let doubt = if self.group.is_some() { " alone or for another that is used with it" } else { "" };
+            self.problems.push(format!("cannot use the Secret {secret}, which Envoy refuses{doubt}: {why}"));
             self.refused.insert(resource.key);
             return None;
         }
+        let reference = json!({"name": resource.key.1, "sds_config": from_agent()});
         self.add(resource);
-        Some(json!({"name": name, "sds_config": from_agent()}))
+        Some(reference)
     }
 
     /// Envoy would refuse every listener that names a Secret which it cannot use, and a listener may serve many namespaces.

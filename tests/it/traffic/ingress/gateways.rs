@@ -19,7 +19,7 @@ const VERSION: &str = "gateway.networking.k8s.io/v1";
 const PAGE: &str = include_str!("../../../../docs/gateway-api.md");
 
 /// It asks for the addresses with this number.
-fn gateway(number: u8, listeners: Value) -> (Value, impl Fn(bool, u16) -> SocketAddr) {
+pub(super) fn gateway(number: u8, listeners: Value) -> (Value, impl Fn(bool, u16) -> SocketAddr) {
     let ips =
         [IpAddr::from([203, 0, 113, number]), IpAddr::from([0x2001, 0xdb8, 0, 0, 0, 0, 0, 0x100 + u16::from(number)])];
     let spec =
@@ -28,7 +28,7 @@ fn gateway(number: u8, listeners: Value) -> (Value, impl Fn(bool, u16) -> Socket
 }
 
 /// `section` is empty for all listeners, and `host` for all hosts.
-fn route(kind: &str, name: &str, (section, host): (&str, &str), rules: Value) -> Value {
+pub(super) fn route(kind: &str, name: &str, (section, host): (&str, &str), rules: Value) -> Value {
     let some = |text: &str| (!text.is_empty()).then(|| text.to_owned());
     let parents = json!([{"name": "edge", "namespace": "demo", "sectionName": some(section)}]);
     object(VERSION, kind, name, json!({"parentRefs": parents, "hostnames": Vec::from_iter(some(host)), "rules": rules}))
@@ -38,7 +38,7 @@ fn to(name: &str, port: u16) -> Value {
     json!([{"name": name, "port": port}])
 }
 
-fn rule(path: &str, backend: &str) -> Value {
+pub(super) fn rule(path: &str, backend: &str) -> Value {
     json!({"matches": [{"path": {"value": path}}], "backendRefs": to(backend, 80)})
 }
 

@@ -8,6 +8,7 @@ use testbed::demo::SETTLE;
 use testbed::http::header;
 use testbed::{Authority, authority_file, wait_until};
 
+use super::gateways::{gateway, route, rule};
 use super::{Cluster, Objects, Policy, addresses, gets, ingress, spec};
 use crate::traffic::http;
 
@@ -95,6 +96,31 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     let routes = cluster.causeway("envoy config routes")?;
     ensure!(!routes.contains("cilium-ingress-demo-waiting/listener/listener-secure"), "{routes}");
     Ok(())
+}
+
+/// Regression: Envoy refuses the Secret that arrives last, and all listeners lost the good one.
+pub(crate) fn that_envoy_refuses_is_not_blamed_on_another_listener(cluster: &Cluster) -> Result<()> {
+    let folder = tempfile::tempdir()?;
+    let (chain, key) = Authority::new(folder.path(), vec!["*.shop.example".to_owned()])?.issue("server")?;
+    let (chain, key) = (std::fs::read_to_string(chain)?, std::fs::read_to_string(key)?);
+    let https = |name: &str, secrets: &[&str]| {
+        let secrets: Vec<_> = secrets.iter().map(|name| json!({"name": name})).collect();
+        json!({"name": name, "port": 443, "protocol": "HTTPS", "hostname": format!("{name}.shop.example"), "tls": {"certificateRefs": secrets}})
+    };
+    let (edge, at) = gateway(209, json!([https("careless", &["odd", "wide"]), https("owner", &["wide"])]));
+    let all = route("HTTPRoute", "all", ("", ""), json!([rule("/", "far")]));
+    let mut objects = [with_bytes_left_over()?, secret("wide", &chain, &key), edge, all];
+    let file = Objects::new(cluster, "blame", &objects)?;
+    let answers = |name: &str| {
+        let (host, ip, ca) = (format!("{name}.shop.example"), at(false, 443).ip(), authority_file(folder.path()));
+        let curl = format!("curl -sSf -m 3 --noproxy '*' --cacert {} --resolve {host}:443:{ip}", ca.display());
+        wait_until(&format!("{host} answers"), SETTLE * 2, || cluster.outside.run(&format!("{curl} https://{host}/")))
+    };
+    cluster.shows("statedb show alarms", "which Envoy refuses")?;
+    answers("owner")?;
+    objects[0] = secret("odd", &chain, &key);
+    file.change(&objects)?;
+    answers("careless").map(drop)
 }
 
 /// Regression: the clusters for the certificates of one namespace's rules made Envoy grow by 560 MiB.
