@@ -1,6 +1,6 @@
 //! The options that all nodes of a cluster must share, and that the clusters of a mesh must agree on.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::{fmt, str::FromStr};
 
 use crate::{ClusterName, Node};
@@ -57,6 +57,18 @@ impl ClusterOptions {
             options.0.remove(PORT);
         }
         options
+    }
+
+    /// Each option as all nodes have it, and as it was kept if they differ in it. `None` if they differ, and nothing was kept.
+    pub fn in_common(kept: Option<Self>, nodes: &BTreeSet<Self>) -> Option<Self> {
+        let Some(first) = nodes.first() else { return kept };
+        let Some(kept) = kept else { return (nodes.len() == 1).then(|| first.clone()) };
+        let common = |(name, _): (&'static str, &str)| {
+            let is_agreed = nodes.iter().all(|node| node.get(name) == first.get(name));
+            let source = if is_agreed { first } else { &kept };
+            Some((name, source.get(name)?.to_owned()))
+        };
+        Some(Self(OF_ENCRYPTION.into_iter().chain(OTHERS).filter_map(common).collect()))
     }
 
     /// The defaults, with WireGuard.
@@ -255,6 +267,14 @@ mod tests {
             let back = options(theirs).conflict(&options(ours), [&west, &east]);
             assert_eq!([there, back].map(|it| it.map(|it| it.subject)), [subject; 2], "{ours} and {theirs}");
         }
+    }
+
+    #[test]
+    fn nodes_that_differ_in_one_option_still_change_the_others() {
+        let nodes = ["encrypt-node=true tunnel-port=1", "encrypt-node=true tunnel-port=2"].map(options).into();
+        let kept = options("enable-ipsec=true tunnel-port=3");
+        assert_eq!(ClusterOptions::in_common(Some(kept), &nodes), Some(options("encrypt-node=true tunnel-port=3")));
+        assert_eq!(ClusterOptions::in_common(None, &nodes), None);
     }
 
     #[test]

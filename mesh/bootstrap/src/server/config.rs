@@ -14,9 +14,10 @@ use super::name_in_use::Names;
 use super::own_agent::{AskAgent, OwnAgent};
 use super::{Args, Server};
 use crate::accounts::Accounts;
+use crate::config_files::Features;
 use crate::own_etcd::Credentials;
 use crate::protocol::Answer;
-use crate::{Layout, files, layout};
+use crate::{Layout, files, layout, options_of};
 
 pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerConfig)> {
     let file = |name: &str| args.pki_dir.join(name);
@@ -37,6 +38,10 @@ pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerCo
         "hosts cannot use the store's endpoints {}: --kvstore-opt needs https:// and an address that they reach",
         endpoints.join(", ")
     );
+    let host = Layout { config: args.pki_dir.parent().unwrap_or(&args.pki_dir).to_owned(), ..Layout::default() };
+    // If the option is the agent's too, it is asked at each join: it may have changed since.
+    let is_of_agent = options_of(&host, "agent").is_ok_and(|options| options.contains_key("enable-wireguard"));
+    let features = Features { enable_wireguard: args.features.enable_wireguard && !is_of_agent, ..args.features };
     let answer = Answer {
         authority: made.certificate.clone(),
         certificate: String::new(),
@@ -45,7 +50,7 @@ pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerCo
         cluster_id: args.own.id.get(),
         max_connected_clusters: args.own.layout.max_clusters(),
         endpoints,
-        features: args.features,
+        features,
         defaults_of: None,
         options: String::new(),
         etcd,
@@ -56,7 +61,6 @@ pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerCo
     let chain = [pair.chain, Authorities::read(&file("ca.crt"), now)?.certificates].concat();
     let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
     let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
-    let host = Layout { config: args.pki_dir.parent().unwrap_or(&args.pki_dir).to_owned(), ..Layout::default() };
     let accounts = Accounts::open(&args.pki_dir, store).await?;
     let client: Arc<dyn Backend> = options.connect().await?;
     let server = Server {
