@@ -23,6 +23,7 @@ use tokio::sync::{Notify, watch};
 use self::kernel::Kernel;
 use self::pods::Pods;
 use self::startup::Startup;
+use crate::cluster_pools::ClusterPools;
 use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
@@ -82,7 +83,8 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     let (kernel, datapath) = Kernel::start(base, &mut netlink)?;
     held.take("--bpf-root", &args.bpf_root)?;
     let dns_listeners = dns_proxy::listen(args);
-    let encryption = encryption::prepare(base, &kernel.config)?;
+    let pools = ClusterPools::restore(args, own, kernel.config.encryption.is_some());
+    let encryption = encryption::prepare(base, &kernel.config, &pools)?;
     let traffic = kernel::attach_traffic(base, given.devices.clone(), &datapath)?;
     ::encryption::remove_other(kernel.config.encryption, &args.state_dir)?;
     let keys = encryption.as_ref().map(::encryption::Encryption::published);
@@ -92,6 +94,7 @@ pub(crate) async fn assemble(process: &Process, given: &Args) -> Result<Agent> {
     tasks.spawn("node-events", node_events::count(tables.nodes.read.clone(), registry.clone()));
     let store = store::start(process, args, layout, own, tables, keys).await?;
     let client = || Arc::clone(&store.client) as Arc<dyn kvstore::Backend>;
+    pools.follow(tasks, client());
     let handed_out = hand_out.subscribe();
     let (permit, other_ranges) = pods.follow_ranges(base, &store, hand_out, are_ranges_saved);
     let prober = node_health::start(tasks, args, own, tables, client(), &kernel.config, registry);

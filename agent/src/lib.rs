@@ -13,6 +13,7 @@ mod alarms;
 mod api_server;
 mod args;
 mod assemble;
+mod cluster_pools;
 mod cni_configuration;
 mod controllers;
 mod database;

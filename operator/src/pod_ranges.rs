@@ -15,9 +15,9 @@ use std::time::Duration;
 use bytes::Bytes;
 use ipam::{ClusterPool, InvalidClusterPool, RangeAllocator, RangeDecision, RangeState};
 use kvstore::{Backend, Compare, Error, Op, Txn, list};
-use model::{ClusterName, DEFAULT_POOL, IpFamily, NodeName, Prefix, Source};
+use model::{ClusterName, DEFAULT_POOL, IpFamily, NodeName, PodRange, Prefix, Source};
 use statedb::{Reader, Writer};
-use tables::{Alarm, IpClaim, IpPool, NodeObject, NodeRow, PoolRanges, ServiceRow};
+use tables::{Alarm, Export, IpClaim, IpPool, NodeObject, NodeRow, PoolRanges, ServiceRow};
 use wire::own;
 
 /// How often to look for nodes that ask.
@@ -70,6 +70,16 @@ pub(crate) async fn run(inputs: Inputs) {
             tracing::warn!(error = error.full(), "cannot hand out pod address ranges");
         }
         runtime::sleep(EVERY).await;
+    }
+}
+
+/// Agents that encrypt recognise the pods of unknown nodes by them.
+pub(crate) fn export_pools(cluster: &ClusterName, pools: &[ClusterPool], exports: &Writer<Export>) {
+    let ranges = pools.iter().flat_map(ClusterPool::ranges);
+    let ranges: Vec<_> = ranges.map(|range| PodRange::new(DEFAULT_POOL, *range)).collect();
+    if !ranges.is_empty() {
+        let value = own::encode_ranges(&ranges).into();
+        exports.upsert(Export { key: own::pod_pools_key(cluster).into(), value, leased: false });
     }
 }
 

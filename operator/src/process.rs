@@ -19,8 +19,8 @@ use crate::database::Tables;
 use crate::duties::Duties;
 use crate::leader::Election;
 use crate::{
-    Args, Config, cluster_config, cluster_options, kubernetes, namespaces, remote_clusters, service_imports, services,
-    snapshots, unreachable_nodes,
+    Args, Config, cluster_config, cluster_options, kubernetes, namespaces, pod_ranges, remote_clusters,
+    service_imports, services, snapshots, unreachable_nodes,
 };
 
 /// Runs the process until a signal arrives or a task dies.
@@ -92,9 +92,14 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     let ready = readiness.condition("services and their backends");
     tasks.spawn("services", services::follow(&config, &tables, namespaces, ready));
 
-    let options =
-        cluster_options::keep(config.own.name.clone(), tables.nodes.read.clone(), tables.exports.write.clone());
-    tasks.spawn("cluster-options", options);
+    let options = cluster_options::Inputs {
+        store: Arc::clone(&cluster.backend),
+        cluster: config.own.name.clone(),
+        nodes: tables.nodes.read.clone(),
+        exports: tables.exports.write.clone(),
+    };
+    tasks.spawn("cluster-options", cluster_options::keep(options));
+    pod_ranges::export_pools(&config.own.name, &config.pools, &tables.exports.write);
 
     let counted = unreachable_nodes::Inputs {
         store: Arc::clone(&cluster.backend),

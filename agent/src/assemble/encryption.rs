@@ -6,15 +6,15 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use encryption::Encryption;
-use model::{AddressKind, Prefix};
 use tokio::sync::watch;
 
 use super::Base;
+use crate::cluster_pools::ClusterPools;
 
 /// Between two looks at the client files.
 const LOOK: Duration = Duration::from_secs(5);
 
-pub(super) fn prepare(base: Base<'_>, datapath: &datapath::Config) -> Result<Option<Encryption>> {
+pub(super) fn prepare(base: Base<'_>, datapath: &datapath::Config, pools: &ClusterPools) -> Result<Option<Encryption>> {
     let Base { args, own, .. } = base;
     if datapath.encryption.is_none() {
         return Ok(None);
@@ -23,20 +23,13 @@ pub(super) fn prepare(base: Base<'_>, datapath: &datapath::Config) -> Result<Opt
         options: args.encryption.clone(),
         own: own.clone(),
         datapath: datapath.clone(),
-        pools: pools(base),
+        pools: pools.subscribe(),
         defaults: args.defaults(),
         store_ports: follow_store_ports(base)?,
         state_dir: args.state_dir.clone(),
         lib_dir: args.lib_dir.clone(),
     };
     Encryption::prepare(config).context("set up encryption")
-}
-
-/// The ranges from which the operator serves this cluster. One that holds the node's own address is not only for pods.
-fn pools(Base { args, own, .. }: Base<'_>) -> Vec<Prefix> {
-    let mut pools = [&args.encryption.cluster_pool_ipv4_cidr[..], &args.encryption.cluster_pool_ipv6_cidr].concat();
-    pools.retain(|pool| !own.ips(AddressKind::InternalIp).any(|ip| pool.contains(ip)));
-    pools
 }
 
 fn follow_store_ports(Base { process, args, .. }: Base<'_>) -> Result<watch::Receiver<BTreeSet<u16>>> {

@@ -51,7 +51,7 @@ pub struct Config {
     pub own: Node,
     pub datapath: datapath::Config,
     /// The pod addresses of the whole cluster, if they are known.
-    pub pools: Vec<Prefix>,
+    pub pools: watch::Receiver<Vec<Prefix>>,
     pub defaults: model::Defaults,
     /// The TCP ports of the stores that the agent reads.
     pub store_ports: watch::Receiver<BTreeSet<u16>>,

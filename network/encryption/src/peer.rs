@@ -185,7 +185,7 @@ pub(crate) mod tests {
             options,
             own: node("east", 1, None),
             datapath,
-            pools: Vec::new(),
+            pools: tokio::sync::watch::channel(Vec::new()).1,
             defaults: Default::default(),
             store_ports,
             state_dir,

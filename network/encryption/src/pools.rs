@@ -8,7 +8,7 @@ use crate::Config;
 pub(crate) fn closed(config: &Config, own: &Node) -> Vec<Prefix> {
     let given = &config.options.encryption_strict_egress_cidr;
     let is_needed = |pool: &&Prefix| given.is_empty() || outside(own, given).any(|pods| pool.covers(pods));
-    config.pools.iter().filter(is_needed).chain(given).copied().collect()
+    config.pools.borrow().iter().filter(is_needed).chain(given).copied().collect()
 }
 
 /// The node's ranges of pods that none of these covers.
@@ -25,7 +25,8 @@ mod tests {
     fn a_pool_stays_closed_unless_the_given_ranges_cover_the_own_pods() {
         let closed_with = |given: &str| {
             let mut config = config(&["--enable-wireguard", &format!("--encryption-strict-egress-cidr={given}")]);
-            config.pools = vec!["10.0.0.0/8".parse().unwrap(), "fd10::/32".parse().unwrap()];
+            let pools = vec!["10.0.0.0/8".parse().unwrap(), "fd10::/32".parse().unwrap()];
+            config.pools = tokio::sync::watch::channel(pools).1;
             config.own.ipv6_alloc_cidr = "fd10:0:1::/64".parse().ok();
             Vec::from_iter(closed(&config, &config.own).iter().map(Prefix::to_string))
         };

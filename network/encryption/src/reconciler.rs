@@ -122,7 +122,8 @@ impl Reconciler {
             Method::Ipsec(ipsec) => ipsec.follow_keys(&self.config).unwrap_or(true),
             Method::Wireguard(_) => false,
         };
-        self.note_removals() || has_other_keys
+        let has_other_pools = self.config.pools.has_changed().unwrap_or_default();
+        self.note_removals() || has_other_keys || has_other_pools
     }
 
     /// Whether somebody has removed something from the kernel. The next round then compares everything.
@@ -134,6 +135,7 @@ impl Reconciler {
 
     pub(crate) fn round(&mut self, nodes: &Snapshot<NodeRow>, now: Instant) -> Result<()> {
         self.note_removals();
+        self.config.pools.mark_unchanged();
         let has_other_ports = self.config.store_ports.has_changed().unwrap_or_default();
         let compared = self.compared.take().filter(|at| now - *at < COMPARE && !has_other_ports);
         if compared.is_none() {

@@ -211,6 +211,11 @@ pub fn options_key(cluster: &ClusterName) -> String {
     format!("{}options", prefix(cluster))
 }
 
+/// The [ranges](encode_ranges) of the operator's default pool. No lease.
+pub fn pod_pools_key(cluster: &ClusterName) -> String {
+    format!("{}pod-pools", prefix(cluster))
+}
+
 /// The text of the cluster's [`model::GlobalNamespaces`]. No lease.
 pub fn global_namespaces_key(cluster: &ClusterName) -> String {
     format!("{}global-namespaces", prefix(cluster))
