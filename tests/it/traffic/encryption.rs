@@ -140,6 +140,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .in_both_families("fragments that are dropped", leaks::no_fragment_of_a_dropped_datagram_leaves)
         .step("a filter for ARP", addresses::arp_is_answered_with_its_filter_on)
         .step("a translated clear port", ways::a_translated_clear_port_is_reached_encrypted)
+        .in_both_families("sockets and lost routes", faults::a_socket_of_a_node_follows_routes_that_come_back)
         .step("a node as a router", faults::a_node_passes_on_the_wireguard_of_others)
         .step("a VPN", faults::a_vpn_that_may_loop_is_named)
         .destructive_step("the ports of stores", ways::stores_are_reached_without_a_key)

@@ -71,6 +71,7 @@ impl Routes {
         let mut steps = self.routes.steps(&routes(config, round, &mut self.sources, devices, main), round.is_complete);
         // The default routes come after the exceptions.
         steps.put.sort_by_key(|((_, destination), _)| destination.prefix_len() == 0);
+        let adds_ipv6 = steps.put.iter().any(|((_, destination), _)| destination.addr().is_ipv6());
         // One that the kernel refuses must not cut off the other nodes, or the other family.
         let mut refusal = Ok(());
         for ((table, destination), hop) in steps.put {
@@ -80,6 +81,13 @@ impl Routes {
             netlink.delete_table_route(table, destination)?;
         }
         let rules = rules(config, round, config.options.encrypt_node && filters_arp(round));
+        if adds_ipv6 {
+            // A connected socket of IPv6 keeps its route when another table gets one, and looks again only when a rule changes.
+            let idle =
+                Rule { priority: *PRIORITIES.start(), is_ipv6: true, target: RuleTarget::Nothing, ..Rule::default() };
+            self.rules = None;
+            netlink.set_rules(&PRIORITIES, &[&rules[..], &[idle]].concat())?;
+        }
         if self.rules.as_ref() != Some(&rules) {
             netlink.set_rules(&PRIORITIES, &rules)?;
             self.rules = Some(rules);

@@ -93,6 +93,24 @@ pub(super) fn a_deleted_rule_comes_back(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Regression: a socket of IPv6 kept the route that it had found meanwhile, and all its packets were dropped.
+pub(super) fn a_socket_of_a_node_follows_routes_that_come_back(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let [node, other] = &cluster.nodes;
+    for (peer, table) in [(&cluster.far, 2055), (other, 2056)] {
+        let socket = node.udp(peer.at(ipv6, PORT))?;
+        socket.set_read_timeout(Some(Duration::from_millis(100)))?;
+        let is_answered = || anyhow::Ok(socket.send(b"?").and_then(|_| socket.recv(&mut [0; 100]))?);
+        wait_until("the socket is answered", SETTLE, is_answered)?;
+        wait_until("a datagram is lost before the agent has noticed", SETTLE, || {
+            node.run(&format!("ip -{} route flush table {table}", if ipv6 { 6 } else { 4 }))?;
+            ensure!(is_answered().is_err(), "it is answered");
+            Ok(())
+        })?;
+        wait_until("the socket is answered again", SETTLE, is_answered)?;
+    }
+    Ok(())
+}
+
 fn ipsec_keys(cluster: &Cluster) -> Result<String> {
     cluster.nodes[1].run("ip xfrm state | awk '/aead/ { print $3 }'")
 }
