@@ -91,10 +91,18 @@ pub(crate) fn with_refused_clusters_hold_no_change_back(cluster: &Cluster) -> Re
             json!({"name": "demo/near:80", "type": "EDS", "lb_policy": "MAGLEV", "maglev_lb_config": table}),
         )
     };
+    let good = |to: &str| {
+        let backends = json!({"name": format!("demo/{to}:80"), "type": "EDS"});
+        [service("changing", &json!({"app": "near"})), config("changing", Some("changing"), backends)]
+    };
+    // An Envoy that is still starting answers for all clusters.
+    let file = Objects::new(cluster, "changing", &good("near"))?;
+    let at = addresses(cluster, "demo/changing", false, 1)?.cluster_ip;
+    gets(&cluster.client, at, "GET /", "near")?;
     let _bad = Objects::new(cluster, "no-primes", &["one", "two", "three"].map(without_prime))?;
-    let later = config("later", Some("later"), json!({"name": "demo/near:80", "type": "EDS"}));
-    let _later = Objects::new(cluster, "later", &[service("later", &json!({"app": "near"})), later])?;
-    gets(&cluster.client, addresses(cluster, "demo/later", false, 1)?.cluster_ip, "GET /far", "far")?;
+    cluster.shows("statedb show alarms", "must be prime")?;
+    file.change(&good("far"))?;
+    gets(&cluster.client, at, "GET /", "far")?;
     wait_until("each has Envoy's reason", SETTLE, || {
         let alarms = cluster.causeway("statedb show alarms")?;
         ensure!(alarms.lines().filter(|alarm| alarm.contains("must be prime")).count() == 3, "{alarms}");
