@@ -17,7 +17,7 @@ pub use check::{Checked, DETOUR, backends_of, check, host_port, secret_of};
 pub use formats::{literal_format, may_read_environment};
 pub use kind::{Kind, encode, typed};
 pub use memory::{
-    MAX_CHAIN_BYTES, PER_BACKEND, PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, PER_LISTENER, PER_ROUTE, memory_of,
-    memory_of_cluster, memory_of_detours, memory_of_parts, memory_of_tls,
+    MAX_CHAIN_BYTES, PER_BACKEND, PER_BYTE_OF_AUTHORITIES, PER_BYTE_OF_JSON, PER_HOST, PER_LISTENER, PER_ROUTE,
+    memory_of, memory_of_cluster, memory_of_detours, memory_of_parts, memory_of_tls,
 };
 pub use walk::{Fields, Invalid, cluster_field, walk};

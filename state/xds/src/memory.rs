@@ -1,12 +1,13 @@
 //! Estimates what resources take of Envoy's memory.
 
+mod copies;
 mod parts;
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde_json::Value;
 
-pub use self::parts::{PER_ROUTE, memory_of_parts};
+pub use self::parts::{PER_HOST, PER_ROUTE, memory_of_parts};
 use crate::allowed::number;
 use crate::{Checked, Kind};
 
@@ -22,8 +23,10 @@ const USUAL_NAME: usize = 64;
 /// Each cluster has its own record of each backend.
 pub const PER_BACKEND: usize = 1536;
 pub const PER_BYTE_OF_JSON: usize = 10;
-/// Each context of TLS parses the authorities that it trusts for itself, and one with a certificate has its own two copies of their text.
-pub const PER_BYTE_OF_AUTHORITIES: usize = 6;
+/// Each context of TLS parses the authorities that it trusts for itself.
+const PER_BYTE_OF_FILE: usize = 4;
+/// One that also has a certificate gets its own two copies of their text.
+pub const PER_BYTE_OF_AUTHORITIES: usize = PER_BYTE_OF_FILE + 2;
 const PER_BYTE_OF_CHAIN: usize = 2;
 /// For a certificate within an object, whose names nobody counts.
 const PER_BYTE_OF_NAMES: usize = 16;
@@ -97,9 +100,10 @@ pub fn memory_of_tls<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Val
 
 /// What a context parses for itself.
 fn parsed<'a>(value: &Value, secret: &impl Fn(&str) -> Option<&'a Value>) -> usize {
-    let named = |config: &Value| config["name"].as_str().and_then(secret).map_or(0, |found| parsed(found, &no_secret));
+    let whole = |found| parsed(found, &no_secret) + copies::one_copy(found);
+    let named = |config: &Value| config["name"].as_str().and_then(secret).map_or(0, whole);
     let of_field = |(name, inner): (&String, &Value)| match name.as_str() {
-        "trusted_ca" if inner["filename"].is_string() => SYSTEM_AUTHORITIES * PER_BYTE_OF_AUTHORITIES,
+        "trusted_ca" if inner["filename"].is_string() => SYSTEM_AUTHORITIES * PER_BYTE_OF_FILE,
         "trusted_ca" | "crl" => inline_bytes(inner) * PER_BYTE_OF_AUTHORITIES,
         "certificate_chain" => inline_bytes(inner) * PER_BYTE_OF_NAMES,
         "private_key" => inline_bytes(inner) * PER_BYTE_OF_CHAIN,

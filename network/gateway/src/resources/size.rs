@@ -50,6 +50,7 @@ pub(crate) fn size(listener: &Listener) -> Size {
         for (host, all) in &table.hosts {
             let owner = all.first().and_then(|group| group.first()).map(|route| route.owner);
             size.add(owner, OVERHEAD + copies_of_host * host.as_ref().map_or(0, String::len));
+            *size.beyond_text.entry(owner).or_default() += xds::PER_HOST;
             for (index, group) in all.iter().enumerate() {
                 let repeated = groups.entry(group.as_ptr()).or_insert_with(|| {
                     let measure = |route: &Rc<Route>| {

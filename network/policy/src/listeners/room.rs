@@ -12,6 +12,8 @@ use super::{Content, Lack};
 const LISTENER: usize = 128 << 10;
 const CHAIN_WITH_TLS: usize = 60 << 10;
 const ROUTE: usize = 8 << 10;
+/// That a header is there takes an expression, once another's value is compared.
+const HEADER: usize = 4608;
 const PER_BYTE_OF_HEADER: usize = 10;
 const PER_BYTE_OF_NAME: usize = 50;
 const PER_INSTRUCTION: usize = 36;
@@ -97,5 +99,26 @@ fn memory_of_rule(rule: &HttpRule, of_names: usize) -> usize {
         rule.headers.iter().map(|header| header.name.len() + header.value.as_ref().map_or(0, String::len)).sum();
     // There is a route for each combination of the headers that have an action.
     let actions = rule.headers.iter().filter(|header| header.mismatch != Mismatch::Fail).count();
-    (ROUTE + of_names + instructions * PER_INSTRUCTION + text * PER_BYTE_OF_HEADER) << actions
+    let headers = rule.headers.len() * HEADER + text * PER_BYTE_OF_HEADER;
+    (ROUTE + of_names + instructions * PER_INSTRUCTION + headers) << actions
+}
+
+#[cfg(test)]
+mod tests {
+    use model::HeaderMatch;
+
+    use super::*;
+
+    /// Envoy grew by 156 MiB for this rule.
+    #[test]
+    fn each_route_pays_for_each_header() {
+        let header = |number: usize| HeaderMatch {
+            name: format!("h{number}"),
+            value: (number < 6).then(|| "v".to_owned()),
+            secret: None,
+            mismatch: if number < 6 { Mismatch::Log } else { Mismatch::Fail },
+        };
+        let rule = HttpRule { headers: (0..566).map(header).collect(), ..HttpRule::default() };
+        assert!((156..180).contains(&(memory_of_rule(&rule, 0) >> 20)));
+    }
 }

@@ -2,10 +2,11 @@
 
 use serde_json::Value;
 
-use super::items;
+use super::{copies, items};
 
 pub const PER_ROUTE: usize = 1536;
-const HOST: usize = 1024;
+/// With the route that the agent adds for hidden dot segments.
+pub const PER_HOST: usize = 6 << 10;
 const CHAIN: usize = 1024;
 const MANAGER: usize = 5 << 10;
 const EXTENSION: usize = 2560;
@@ -29,7 +30,7 @@ pub fn memory_of_parts(value: &Value) -> usize {
         Value::Array(entries) => sum(entries.iter().map(memory_of_parts)),
         Value::Object(fields) => {
             let of_field = |(name, inner): (&String, &Value)| price(name, inner).saturating_add(memory_of_parts(inner));
-            sum(fields.iter().map(of_field).chain([inherited_mirrors(value)]))
+            sum(fields.iter().map(of_field).chain([inherited_mirrors(value), copies::of_verifiers(value)]))
         }
         _ => 0,
     }
@@ -41,7 +42,7 @@ fn price(field: &str, value: &Value) -> usize {
         "typed_config" => return EXTENSION,
         "rds" | "route_config" => return MANAGER,
         "routes" => PER_ROUTE,
-        "virtual_hosts" => HOST,
+        "virtual_hosts" => PER_HOST,
         "filter_chains" => CHAIN,
         "clusters" | "request_mirror_policies" => SHARE,
         _ => ENTRY,
@@ -84,7 +85,7 @@ mod tests {
         let commands = many(100, &|_| json!({"header": {"key": "a", "value": "%PROTOCOL%a".repeat(500)}}));
         for (kibibytes, shape) in [
             (3649, json!({"routes": routes})),
-            (2143, json!({"virtual_hosts": hosts})),
+            (12_500, json!({"virtual_hosts": hosts})),
             (36_002, json!({"routes": routes, "request_mirror_policies": mirrors})),
             (7233, json!({"filter_chain_match": {"server_names": names(5000)}})),
             (6632, json!({"filter_chain_match": {"server_names": names(50), "prefix_ranges": ranges}})),
