@@ -22,11 +22,21 @@ struct Share<'a> {
 
 /// The positions to leave out of a whole that is too large by `excess`: the namespace that takes the most loses its last part, until the
 /// rest fits.
-pub(crate) fn left_out<'a>(mut excess: usize, parts: impl IntoIterator<Item = Part<'a>>) -> Vec<usize> {
+pub(crate) fn left_out<'a>(excess: usize, parts: impl IntoIterator<Item = Part<'a>>) -> Vec<usize> {
+    left_out_beside(excess, [], parts)
+}
+
+/// The same, where namespaces also take `fixed` sizes, which cannot be left out.
+pub(crate) fn left_out_beside<'a>(
+    mut excess: usize,
+    fixed: impl IntoIterator<Item = (&'a str, usize)>,
+    parts: impl IntoIterator<Item = Part<'a>>,
+) -> Vec<usize> {
     if excess == 0 {
         return Vec::new();
     }
-    let mut shares: BTreeMap<&str, Share<'_>> = BTreeMap::new();
+    let begin = |(namespace, size)| (namespace, Share { size, parts: Vec::new() });
+    let mut shares: BTreeMap<&str, Share<'_>> = fixed.into_iter().map(begin).collect();
     for part in parts {
         let share = shares.entry(part.namespace).or_default();
         share.size += part.size;

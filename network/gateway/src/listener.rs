@@ -5,6 +5,7 @@ mod route;
 use std::collections::{BTreeMap, HashMap};
 use std::hash::{Hash, Hasher};
 use std::rc::Rc;
+use std::sync::Arc;
 
 use model::{SecretName, ServiceRef};
 use serde_json::Value;
@@ -22,6 +23,8 @@ pub(crate) struct Listener {
     pub(crate) host_port: Option<u16>,
     pub(crate) settings: Settings,
     pub(crate) of_guests: OfGuests,
+    /// In what proportion the namespaces pay for the bytes that belong to no route.
+    pub(crate) weights: BTreeMap<Arc<str>, usize>,
 }
 
 /// The part of a listener that the ListenerSets of other namespaces have asked for.

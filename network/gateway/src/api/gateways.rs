@@ -7,7 +7,7 @@ use model::{NewDefault, Protocol, SecretName};
 use serde_json::{Value, json};
 
 use super::class::Classes;
-use super::listeners::{self, Entry};
+use super::listeners::{self, CERTIFICATES, Entry, LETTERS};
 use super::references::References;
 use super::spec::{self, ClientValidationMode, FromNamespaces, Parameters};
 use super::status::Fault;
@@ -18,8 +18,13 @@ use crate::host_ports::HostPorts;
 
 /// Limit of the listeners of a Gateway with its sets. Those of a port are one object for Envoy.
 const MAX_LISTENERS: usize = 256;
-/// A listener of a set counts once for so many certificates.
-const CERTIFICATES: usize = 2;
+/// The annotations by which Services share an address.
+const SHARING_KEYS: [&str; 4] = [
+    "lbipam.cilium.io/sharing-key",
+    "io.cilium/lb-ipam-sharing-key",
+    "metallb.io/allow-shared-ip",
+    "metallb.universe.tf/allow-shared-ip",
+];
 /// The most that a status may have.
 const MAX_ADDRESSES: usize = 16;
 
@@ -64,6 +69,7 @@ pub(super) fn collect<'a>(
         }
         let own_sets = sets.remove(&(&*meta.namespace, &*meta.name)).unwrap_or_default();
         gateway.add_sets(plan, &own_sets, references, options);
+        gateway.keep_guests_to_own_ports(options);
         gateway.close_if_unguarded(options);
         gateways.push(gateway);
     }
@@ -72,7 +78,7 @@ pub(super) fn collect<'a>(
 
 fn too_many_listeners() -> Fault {
     let why = format!(
-        "a Gateway may have {MAX_LISTENERS} listeners with those of its sets, where each {CERTIFICATES} certificates count as one: use another one"
+        "a Gateway may have {MAX_LISTENERS} listeners with those of its sets, where each {CERTIFICATES} certificates or {LETTERS} letters of names count as one: use another one"
     );
     Fault::new("Invalid", why)
 }
@@ -135,11 +141,8 @@ impl<'a> Gateway<'a> {
         references: &References<'_>,
         options: &Options,
     ) {
-        let counts_certificates = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
-        let weight = |listener: &spec::Listener| match counts_certificates {
-            true => listener.tls.certificate_refs.len().div_ceil(CERTIFICATES).max(1),
-            false => 1,
-        };
+        let is_weighed = options.defaults.have(NewDefault::EnvoyLimitsForNamespaces);
+        let weight = |listener: &spec::Listener| if is_weighed { listeners::weight(listener) } else { 1 };
         let admitted: Vec<_> = sets.iter().map(|(set, _)| self.admit(set, references)).collect();
         let part = |(position, (set, listeners)): (usize, &(&'a Meta, &[spec::Listener]))| Part {
             position,
@@ -177,6 +180,31 @@ impl<'a> Gateway<'a> {
         }
         listeners::merge(&mut self.listeners, new);
         Ok(())
+    }
+
+    /// The positions of the listeners by which other namespaces add a port to an address that the Gateway shares with Services.
+    fn foreign_ports(&self) -> Vec<usize> {
+        if !SHARING_KEYS.iter().any(|key| self.spec.infrastructure.annotations.contains_key(*key)) {
+            return Vec::new();
+        }
+        let own = self.listeners.iter().filter(|entry| entry.owner.namespace == self.meta.namespace);
+        let own: BTreeSet<_> = own.map(Entry::port).collect();
+        let is_foreign = |entry: &Entry<'_>| entry.mode.is_ok() && !own.contains(&entry.port());
+        self.listeners.iter().enumerate().filter(|(_, entry)| is_foreign(entry)).map(|(at, _)| at).collect()
+    }
+
+    /// With the port of one of those Services, either it or the Gateway would lose the address.
+    fn keep_guests_to_own_ports(&mut self, options: &Options) {
+        if !options.defaults.have(NewDefault::EnvoyLimitsForNamespaces) {
+            return;
+        }
+        let why = format!(
+            "the {} shares its address, so other namespaces can use only the ports of its own listeners",
+            self.meta
+        );
+        for position in self.foreign_ports() {
+            self.listeners[position].mode = Err(Fault::new("PortUnavailable", &why));
+        }
     }
 
     /// Why the source ranges that it or its class asks for have no effect.
@@ -320,6 +348,9 @@ impl<'a> Gateway<'a> {
         let mut conditions = vec![accepted, meta.unless("Programmed", pending)];
         conditions.extend(self.client_certificate.as_ref().map(|it| meta.unless("ResolvedRefs", it.as_ref().err())));
         let open = self.lost_source_ranges(options).filter(|_| !options.defaults.have(NewDefault::AskedRestrictions));
+        let why =
+            "it shares its address, and other namespaces add ports to it: newer defaults will refuse those listeners";
+        let open = open.or_else(|| self.foreign_ports().first().map(|_| Fault::new("UnsupportedValue", why)));
         conditions.extend(open.map(|fault| meta.condition("PartiallyInvalid", true, fault.reason, &fault.message)));
         let frontend = &self.spec.tls.frontend;
         let mut validations =

@@ -14,6 +14,9 @@ use crate::resources;
 
 /// Reasons for which a listener is `Conflicted`.
 const CONFLICTS: [&str; 2] = ["ProtocolConflict", "HostnameConflict"];
+/// A listener of a set counts once for so many certificates, or for so many letters in their names and its host.
+pub(super) const CERTIFICATES: usize = 2;
+pub(super) const LETTERS: usize = 128;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
@@ -197,6 +200,14 @@ impl<'a> Entry<'a> {
             false => Some(fault(CONFLICTS[0], "another protocol")),
         }
     }
+}
+
+/// For how many ordinary listeners one counts.
+pub(super) fn weight(listener: &spec::Listener) -> usize {
+    let certificates = &listener.tls.certificate_refs;
+    let host = listener.hostname.as_ref().map_or(0, |host| host.as_str().len());
+    let letters = host + certificates.iter().map(|to| to.name.len()).sum::<usize>();
+    certificates.len().div_ceil(CERTIFICATES).max(letters.div_ceil(LETTERS)).max(1)
 }
 
 /// Adds the listeners of one object. Those of earlier objects win. Where two of one object conflict, neither is served.

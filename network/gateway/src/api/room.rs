@@ -50,7 +50,7 @@ impl Plan {
         let mut reasons = Vec::new();
         loop {
             let (more, why) = match self.beyond_guests_room(&whole, routes, is_guest) {
-                more if more.is_empty() => (excess(&whole, routes), port_is_full(port)),
+                more if more.is_empty() => (excess(&whole, &listener, routes), port_is_full(port)),
                 more => (more, guest_is_full(port)),
             };
             if more.is_empty() {
@@ -150,8 +150,10 @@ fn note_own_part(object: &mut Value, total: usize, of_routes: usize, of_sets: Of
     }
 }
 
-fn excess(Size { total, by_owner, .. }: &Size, routes: &[Attached<'_>]) -> Vec<usize> {
+fn excess(Size { total, unowned, by_owner, .. }: &Size, listener: &Listener, routes: &[Attached<'_>]) -> Vec<usize> {
     let parts =
         by_owner.iter().map(|(&position, &size)| Part { position, namespace: &routes[position].meta.namespace, size });
-    fair_share::left_out(total.saturating_sub(MAX_BYTES), parts)
+    let all_weights: usize = listener.weights.values().sum();
+    let fixed = listener.weights.iter().map(|(namespace, weight)| (&**namespace, unowned * weight / all_weights));
+    fair_share::left_out_beside(total.saturating_sub(MAX_BYTES), fixed, parts)
 }

@@ -1,13 +1,14 @@
 //! The objects that are made for a Gateway: its Service, and a CiliumClusterwideEnvoyConfig for each port.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
-use model::{EnvoyConfigName, Protocol as Transport, ServiceName, UdpRoute};
+use model::{EnvoyConfigName, NewDefault, Protocol as Transport, ServiceName, UdpRoute};
 use serde_json::{Value, json};
 
 use super::attach::{Attached, Place};
 use super::gateways::Gateway;
-use super::listeners::Entry;
+use super::listeners::{self, Entry};
 use super::ports::Port;
 use super::references::References;
 use super::routes::Context;
@@ -110,6 +111,7 @@ impl Gateway<'_> {
                 host_port: options.gateway_api_hostnetwork_enabled.then_some(port),
                 settings: class::settings(parameters, options),
                 of_guests: self.of_guests(&entries),
+                weights: weights(&entries, options),
                 ..Port { entries: &entries, context, options, routes, left_out }.listener()
             };
             let nodes = &options.gateway_api_hostnetwork_nodelabelselector;
@@ -167,6 +169,15 @@ impl Gateway<'_> {
         service["spec"] = spec;
         service
     }
+}
+
+/// With older defaults no namespace pays for its listeners.
+fn weights(entries: &BTreeMap<Option<String>, &Entry<'_>>, options: &Options) -> BTreeMap<Arc<str>, usize> {
+    let mut weights = BTreeMap::new();
+    for entry in entries.values().filter(|_| options.defaults.have(NewDefault::EnvoyLimitsForNamespaces)) {
+        *weights.entry(Arc::clone(&entry.owner.namespace)).or_default() += listeners::weight(entry.spec);
+    }
+    weights
 }
 
 fn port_name(port: u16, transport: Transport) -> String {

@@ -19,6 +19,8 @@ const INSTRUCTION: usize = 5;
 #[derive(Debug, Default)]
 pub(crate) struct Size {
     pub(crate) total: usize,
+    /// The part of it that belongs to no route.
+    pub(crate) unowned: usize,
     /// Routes that one object has and a younger one repeats for its host count for both.
     pub(crate) by_owner: BTreeMap<usize, usize>,
     /// What routes, clusters and TLS take of Envoy's memory beyond their text, for each owner or for none.
@@ -46,7 +48,7 @@ pub(crate) fn size(listener: &Listener) -> Size {
     let mut groups: HashMap<*const Rc<Route>, Repeated<'_>> = HashMap::new();
     let copies_of_host = if listener.settings.ignores_host_dot { 3 } else { 2 };
     for table in &listener.tables {
-        size.total += table.misdirected.iter().flatten().map(|host| host.len() + 3).sum::<usize>() + 5 * OVERHEAD;
+        size.add(None, table.misdirected.iter().flatten().map(|host| host.len() + 3).sum::<usize>() + 5 * OVERHEAD);
         for (host, all) in &table.hosts {
             let owner = all.first().and_then(|group| group.first()).map(|route| route.owner);
             size.add(owner, OVERHEAD + copies_of_host * host.as_ref().map_or(0, String::len));
@@ -93,7 +95,10 @@ pub(crate) fn memory_of_termination(termination: &Termination) -> usize {
 impl Size {
     fn add(&mut self, owner: Option<usize>, bytes: usize) {
         self.total += bytes;
-        owner.into_iter().for_each(|owner| *self.by_owner.entry(owner).or_default() += bytes);
+        match owner {
+            Some(owner) => *self.by_owner.entry(owner).or_default() += bytes,
+            None => self.unowned += bytes,
+        }
     }
 
     /// Those that have come since the last call.

@@ -253,6 +253,52 @@ fn sets_with_many_listeners_or_certificates_push_out_no_other_namespace() {
     }
 }
 
+fn secure(host: &str, secret: &str) -> Value {
+    let name = host.split('.').next().filter(|name| *name != "*").unwrap_or("all");
+    let routes = json!({"namespaces": {"from": "All"}});
+    json!({"name": name, "hostname": host, "port": 443, "protocol": "HTTPS", "tls": {"certificateRefs": [{"name": secret}]}, "allowedRoutes": routes})
+}
+
+#[test]
+fn a_namespace_pays_for_the_listeners_of_its_sets() {
+    let long = vec!["x".repeat(58); 3].join(".");
+    let sets = |suffix: &str, secret: &str| {
+        let listeners = |at| (0..60).map(move |it| secure(&format!("s{at}-{it}.{suffix}"), secret));
+        Vec::from_iter((0..4).map(|at| set("guest", &format!("s{at}"), listeners(at))))
+    };
+    let routes = |namespace: &str, count: usize| {
+        let header = json!({"set": [{"name": "a", "value": "x".repeat(4000)}]});
+        let rules = json!([{"filters": [{"type": "RequestHeaderModifier", "requestHeaderModifier": header}]}]);
+        let parents = json!([{"namespace": "default", "name": "open"}]);
+        let spec =
+            |at| json!({"parentRefs": parents, "hostnames": [format!("{namespace}{at}.own.test")], "rules": rules});
+        Vec::from_iter((0..count).map(|at| of_api("HTTPRoute", namespace, &format!("r{at}"), &spec(at))))
+    };
+    let gateway = open_gateway(&json!([secure("*.own.test", "own")]));
+    for (of_guest, own_routes) in [(sets(&long, &long), 180), ([sets("test", "a"), routes("guest", 120)].concat(), 135)]
+    {
+        let plan = plan_of(&[gateway.clone(), routes("older", own_routes), of_guest].concat(), &options(|_| {})).0;
+        let losers = &with_status(&plan, "NoRoom") | &with_status(&plan, "256 listeners");
+        assert_eq!(losers, ["guest"].into());
+    }
+}
+
+#[test]
+fn a_guest_adds_no_port_to_a_shared_address() {
+    let mut values = open_gateway(&json!([plain(80)]));
+    values.last_mut().unwrap()["spec"]["infrastructure"] =
+        json!({"annotations": {"lbipam.cilium.io/sharing-key": "k"}});
+    values.extend([set("guest", "s", [plain(2222)].into_iter()), set("default", "s", [plain(81)].into_iter())]);
+    let ports = |plan: &gateway::Plan| {
+        let service = plan.objects.iter().find(|object| object["kind"] == "Service").unwrap();
+        Vec::from_iter(service["spec"]["ports"].as_array().unwrap().iter().filter_map(|port| port["port"].as_u64()))
+    };
+    let plan = plan_of(&values, &options(|_| {})).0;
+    assert_eq!((ports(&plan), with_status(&plan, "PortUnavailable")), (vec![80, 81], ["guest"].into()));
+    let older = plan_of(&values, &options(|it| it.defaults = model::Defaults::V0_3)).0;
+    assert_eq!((ports(&older), with_status(&older, "newer defaults")), (vec![80, 81, 2222], ["default"].into()));
+}
+
 #[test]
 fn the_routes_of_a_set_have_a_limit_for_all_its_ports_together() {
     let path =

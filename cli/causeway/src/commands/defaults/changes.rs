@@ -143,7 +143,8 @@ pub(crate) fn text(default: NewDefault) -> &'static str {
         NewDefault::EnvoyLimitsForNamespaces => {
             "CiliumEnvoyConfigs of namespaces may use only listed fields of Envoy, and the objects of a namespace 128 MiB of its memory. \
              Alarms name the objects that would not be served. On the host's network, Ingresses and Gateways get no port that nodes need (docs/ingress.md), \
-             and not the same one unless their labels for nodes exclude each other. Envoy reaches no backend that is one of its own addresses"
+             and not the same one unless their labels for nodes exclude each other. Envoy reaches no backend that is one of its own addresses. \
+             Other namespaces add no port to a Gateway that shares its address"
         }
         NewDefault::Http2BeforeRoutes => {
             "Listeners for HTTPS that admit GRPCRoutes offer HTTP/2, also while they have none. Their open connections end once"
