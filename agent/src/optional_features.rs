@@ -95,6 +95,7 @@ fn without_effect(args: &Args) -> impl Iterator<Item = (&'static str, &'static s
         ("ipsec-key-rotation-duration", encryption.ipsec_key_rotation_duration.as_secs() != 300, ipsec),
         ("encryption-clear-clusters", !encryption.encryption_clear_clusters.is_empty(), either),
         ("encryption-clear-addresses", !encryption.encryption_clear_addresses.is_empty(), either),
+        ("encryption-clear-destinations", !encryption.encryption_clear_destinations.is_empty(), either),
         ("encryption-strict-egress-cidr", !encryption.encryption_strict_egress_cidr.is_empty(), either),
         ("mesh-auth-mutual-listener-port", proofs.mesh_auth_mutual_listener_port.get() != 4250, mutual),
         ("mesh-auth-mutual-connect-timeout", proofs.mesh_auth_mutual_connect_timeout.as_millis() != 5000, mutual),

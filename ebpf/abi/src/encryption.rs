@@ -28,6 +28,8 @@ pub enum EncryptedList {
     Nodes = 1,
     /// Addresses of this node from which its peers accept nothing through WireGuard.
     Unpublished = 2,
+    /// Addresses on or behind this node, for which the pods of other nodes may send in the clear.
+    ClearDestinations = 3,
 }
 
 /// Another node, under each of its internal addresses.

@@ -180,7 +180,13 @@ fn check_arrival<F: FamilyMaps>(skb: Skb, headers: &Headers<F>) -> u32 {
     // The tunnel's packets are checked where they come out of it, because they can get there through any device.
     let remote = ipcache::resolve::<F>(&headers.source);
     let limit = peer_behind(&remote).received;
-    // Whatever its destination: a load balancer or a route would take it on to a pod, with the identity of its source.
+    if remote.behind() != 0
+        && is_in_list::<F>(EncryptedList::ClearDestinations, &headers.destination)
+        && !is_pod::<F>(&headers.destination)
+    {
+        return CONTINUE;
+    }
+    // Whatever else its destination is: a load balancer or a route would take it on to a pod, with the identity of its source.
     if is_own_pod::<F>(&headers.source) || (remote.behind() != 0 && limit >= Protected::PODS_AND_NODES) {
         return DROP;
     }

@@ -144,7 +144,12 @@ impl Maps {
     pub fn ranges(&mut self) -> Result<BTreeMap<EncryptedRange, RangeOrigin>, KernelError> {
         let read = |(key, value): &(Vec<u8>, Vec<u8>)| {
             let number = LpmKey::<Listed>::from_bytes(key)?.addr.rev_nat;
-            let lists = [EncryptedList::Pods, EncryptedList::Nodes, EncryptedList::Unpublished];
+            let lists = [
+                EncryptedList::Pods,
+                EncryptedList::Nodes,
+                EncryptedList::Unpublished,
+                EncryptedList::ClearDestinations,
+            ];
             let list = lists.into_iter().find(|list| *list as u16 == number)?;
             let origins = [RangeOrigin::Node, RangeOrigin::Configuration];
             let origin = origins.into_iter().find(|origin| value.first() == Some(&(*origin as u8)));

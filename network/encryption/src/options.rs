@@ -52,6 +52,9 @@ pub struct Options {
     /// Floating addresses of nodes that pods reach in the clear, because they also move to other hosts, or while the store is down
     #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
     pub encryption_clear_addresses: Vec<Prefix>,
+    /// Addresses on or behind this node, such as those of its virtual machines, for which it accepts clear packets of other nodes' pods
+    #[arg(long, value_name = "CIDR,...", value_delimiter = ',')]
+    pub encryption_clear_destinations: Vec<Prefix>,
     /// Send nothing in the clear to the pods of this cluster's nodes that do not encrypt, whatever else allows it
     #[arg(long, alias = "enable-encryption-strict-mode", default_value_t = false, num_args = 0..=1, default_missing_value = "true", action = Set)]
     pub enable_encryption_strict_mode_egress: bool,

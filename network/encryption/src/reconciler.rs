@@ -189,7 +189,9 @@ impl Reconciler {
             cover: self.config.floating_cover(),
             own_floating: &self.floating,
         };
-        let configured = fixed.chain(unpublished).map(|range| (range, RangeOrigin::Configuration));
+        let clear = self.config.options.encryption_clear_destinations.iter();
+        let clear = clear.map(|range| EncryptedRange { list: EncryptedList::ClearDestinations, range: *range });
+        let configured = fixed.chain(unpublished).chain(clear).map(|range| (range, RangeOrigin::Configuration));
         let of_peers = self.guard.ranges(&self.peers, &closed, now).map(|range| (range, RangeOrigin::Node));
         let steps = self.ranges.steps(&configured.chain(of_peers).collect(), is_complete);
         self.maps.change_ranges(&steps.put, &steps.delete)?;

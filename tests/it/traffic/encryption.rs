@@ -76,6 +76,7 @@ fn wireguard_leaves_nothing_to_read_or_forge() {
         .step("an uplink that fails", faults::peers_return_from_an_uplink_that_fails)
         .step("a key that cannot be saved", keys::a_rotation_that_cannot_save_fails)
         .step_mut("a clone", faults::a_clone_is_never_reached_in_the_clear)
+        .step_mut("clear destinations", addresses::only_an_option_opens_a_further_address_to_clear_packets)
         .step("priority", the_program_goes_before_other_work)
         .step_mut("a peer that is set up as Cilium does", by_hand::wireguard)
         .destructive_step("the doctor and the connectivity test", seen::faults)

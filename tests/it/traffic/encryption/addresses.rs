@@ -3,6 +3,7 @@
 use std::io::{IoSlice, IoSliceMut};
 use std::net::{Ipv4Addr, UdpSocket};
 use std::os::fd::AsRawFd;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use nix::sys::socket::{self, ControlMessage, ControlMessageOwned, MsgFlags, SockaddrIn, sockopt};
@@ -14,6 +15,7 @@ use testbed::{Tapped, Wiretap, wait_until};
 use super::super::cluster::Cluster;
 use super::super::peer::PORT;
 use super::life::shows;
+use super::restart_with;
 use crate::traffic::drops::Reason;
 
 /// Regression: a pod's packets to a node's ExternalIP left in the clear, also those for a pod behind a node port there.
@@ -210,4 +212,26 @@ pub(super) fn a_backend_at_a_floating_address_is_covered(cluster: &Cluster) -> R
         Ok(())
     })?;
     other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
+}
+
+/// Regression: nothing let the replies of other nodes' pods reach an address that a node does not publish.
+pub(super) fn only_an_option_opens_a_further_address_to_clear_packets(cluster: &mut Cluster) -> Result<()> {
+    const NAMED: Ipv4Addr = Ipv4Addr::new(172, 29, 0, 1);
+    const OTHER: Ipv4Addr = Ipv4Addr::new(172, 29, 1, 1);
+    restart_with(&mut cluster.mesh, "east-1", &["--encryption-clear-destinations=172.29.0.0/24".to_owned()])?;
+    let Cluster { far, nodes: [node, other], .. } = &*cluster;
+    let change = |verb: &str| {
+        node.run(&format!("for ip in {NAMED} {OTHER}; do ip address {verb} $ip/32 dev lo; done"))?;
+        other.run(&format!("ip route {verb} 172.29.0.0/16 via {}", node.ip(false))).map(drop)
+    };
+    let asks_from = |source: Ipv4Addr| {
+        let socket = node.enter(|| UdpSocket::bind((source, 0)))?;
+        socket.set_read_timeout(Some(Duration::from_millis(300)))?;
+        socket.send_to(b"?", far.at(false, PORT))?;
+        anyhow::Ok(socket.recv(&mut [0; 10])?)
+    };
+    change("add")?;
+    wait_until("the named address gets an answer", SETTLE, || asks_from(NAMED))?;
+    ensure!(asks_from(OTHER).is_err(), "a clear packet of a pod reaches an address that no option names");
+    change("del")
 }

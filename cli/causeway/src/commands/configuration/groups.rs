@@ -173,6 +173,7 @@ const EXAMPLES: &[(&str, &str)] = &[
     ("mesh-auth-key-file", "/etc/causeway/pki/hubble.key"),
     ("encryption-clear-addresses", "192.0.2.100/32"),
     ("encryption-clear-clusters", "beta"),
+    ("encryption-clear-destinations", "192.168.122.0/24"),
     ("encryption-strict-egress-cidr", "10.0.0.0/12"),
     ("ipsec-key-file", "/etc/ipsec/keys"),
     ("gateway-api-hostnetwork-nodelabelselector", "role=edge"),
