@@ -58,7 +58,7 @@ fn ours(mesh: &mut Mesh, batches: &[&[Node]]) -> Result<Vec<f64>> {
         options,
         own,
         datapath,
-        pools: Vec::new(),
+        pools: tokio::sync::watch::channel(Vec::new()).1,
         defaults: Default::default(),
         store_ports,
         state_dir,
