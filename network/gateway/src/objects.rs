@@ -149,7 +149,10 @@ pub(crate) fn name(whole: &str, max: usize, may_have_dots: bool) -> String {
         return whole.to_owned();
     }
     let hash: String = Sha256::digest(whole)[..5].iter().map(|byte| format!("{byte:02x}")).collect();
-    format!("{}-{hash}", whole[..whole.len().min(max - 11)].replace('.', "-"))
+    let start = &whole[..whole.len().min(max - 11)];
+    // The first parts tell whose a clusterwide object is.
+    let start = if may_have_dots { start.trim_end_matches('.').to_owned() } else { start.replace('.', "-") };
+    format!("{start}-{hash}")
 }
 
 /// `namespace` is empty for a kind without one.

@@ -83,14 +83,18 @@ impl Detours<'_> {
         let socket = self.folder.join(format!("{}.sock", digest(&name)));
         let endpoints = json!([{"lb_endpoints": [{"endpoint": {"address": {"pipe": {"path": socket}}}}]}]);
         let mut entrance = json!({"load_assignment": {"cluster_name": name, "endpoints": endpoints}, "circuit_breakers": clusters::no_limits()});
+        let mut manager = self.manager(cluster);
         // Such a cluster gives calls of Envoy's own HTTP/1.1.
-        if !definition.to_string().to_lowercase().contains("use_downstream_protocol") {
+        if definition.to_string().to_lowercase().contains("use_downstream_protocol") {
+            // With a wrong length, a call's body would be a second call, from any client that it names.
+            manager["common_http_protocol_options"] = json!({"max_requests_per_connection": 1});
+        } else {
             let http2 = json!({"explicit_http_config": {"http2_protocol_options": {}}});
             entrance["typed_extension_protocol_options"] = protocol_options(http2);
         }
         let listener = json!({
             "stat_prefix": "detour", "address": {"pipe": {"path": socket, "mode": 0o600}},
-            "filter_chains": [{"filters": [filter(MANAGER, self.manager(cluster))]}],
+            "filter_chains": [{"filters": [filter(MANAGER, manager)]}],
         });
         [Resource::new(Kind::Cluster, &name, entrance), Resource::new(Kind::Listener, &name, listener)]
     }

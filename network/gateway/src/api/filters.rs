@@ -7,6 +7,9 @@ use std::time::Duration;
 use super::spec::{self, Filter, Hostname, Reference};
 use crate::listener::{Changes, Cors, Handling, Headers, NewPath, Redirect, Retry};
 
+/// With a wrong one, the rest of a message counts as the next on its connection, which may be of another namespace.
+const FRAMING: [&str; 3] = ["content-length", "transfer-encoding", "upgrade"];
+
 const MAX_RETRIES: u32 = 100;
 /// Envoy refuses far longer ones.
 const MAX_TIME: Duration = Duration::from_secs(100_000 * 3600);
@@ -112,6 +115,10 @@ fn headers(given: &spec::Headers) -> Result<Headers, String> {
         true => Err("the header Host can only be set, in a request".to_owned()),
         false => token(name),
     };
+    let frames = |header: &&spec::Header| FRAMING.iter().any(|name| header.name.eq_ignore_ascii_case(name));
+    if let Some(header) = given.set.iter().chain(&given.add).find(frames) {
+        return Err(format!("the header {} says where a message ends, which only Envoy may: remove it", header.name));
+    }
     let pairs = |all: &[spec::Header]| -> Result<Vec<_>, String> {
         all.iter().map(|it| Ok((name(&it.name)?, line(&it.value)?))).collect()
     };

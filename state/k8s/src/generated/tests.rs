@@ -284,6 +284,33 @@ fn a_namespace_pays_for_the_listeners_of_its_sets() {
 }
 
 #[test]
+fn no_route_says_where_a_message_ends() {
+    for (kind, field) in
+        [("RequestHeaderModifier", "requestHeaderModifier"), ("ResponseHeaderModifier", "responseHeaderModifier")]
+    {
+        for (verb, name) in [("set", "Content-Length"), ("add", "transfer-encoding"), ("set", "Upgrade")] {
+            let filter = json!({"type": kind, field: {verb: [{"name": name, "value": "0"}]}});
+            let mut values = objects_of("http");
+            values.push(route("guest", "r", json!({"rules": [{"filters": [filter]}]})));
+            let plan = plan_of(&values, &options(|_| {})).0;
+            assert_eq!(with_status(&plan, "says where a message ends"), ["guest"].into(), "{kind} {name}");
+            assert!(!made(&plan).to_string().to_lowercase().contains(&format!(r#""key":"{}""#, name.to_lowercase())));
+        }
+    }
+}
+
+#[test]
+fn the_object_of_a_gateway_with_a_long_name_tells_whose_it_is() {
+    let mut values = open_gateway(&json!([plain(80)]));
+    values.last_mut().unwrap()["metadata"]["name"] = "x".repeat(240).into();
+    let plan = plan_of(&values, &options(|_| {})).0;
+    let config = plan.objects.iter().find(|object| object["kind"] == "CiliumClusterwideEnvoyConfig").unwrap();
+    let name =
+        model::EnvoyConfigName { namespace: "".into(), name: config["metadata"]["name"].as_str().unwrap().into() };
+    assert_eq!((name.name.len(), name.made_for()), (253, Some("default")));
+}
+
+#[test]
 fn a_guest_adds_no_port_to_a_shared_address() {
     let mut values = open_gateway(&json!([plain(80)]));
     values.last_mut().unwrap()["spec"]["infrastructure"] =
