@@ -56,6 +56,8 @@ impl CtFlags {
     pub const OF_GATEWAY: u16 = 1 << 5;
     /// The first packet went to the DNS proxy, or to Envoy.
     pub const PROXY: u16 = 1 << 6;
+    /// With [`Self::MASQUERADED`]: the node encrypted already, and took the destination for a host outside.
+    pub const WHILE_ENCRYPTING: u16 = 1 << 7;
     /// The first packet came from the tunnel.
     pub const FROM_TUNNEL: u16 = 1 << 10;
     /// The first packet came from the host's stack, which may have translated it. Replies go back the same way.

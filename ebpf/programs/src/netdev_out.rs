@@ -272,7 +272,8 @@ fn may_change_source<F: Parse>(packet: &mut Packet<F>) -> bool {
         // Earlier releases did not mark them, and the translation may be about to be copied.
         return ct::awaits_copy(packet);
     }
-    flow.flags |= CtFlags::MASQUERADED;
+    flow.flags |=
+        if encryption::is_on() { CtFlags::MASQUERADED | CtFlags::WHILE_ENCRYPTING } else { CtFlags::MASQUERADED };
     true
 }
 

@@ -25,7 +25,8 @@ pub fn is_masqueraded<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, destinati
         && subprogram!(to_node4, to_node6, decide(skb, packet, is_new)) != 0
 }
 
-/// A flow keeps its way, whatever changes later. Replies have no entry of this scope, and go back through the tunnel.
+/// A flow keeps its way, unless it is clear only because its node was not known.
+/// Replies have no entry of this scope, and go back through the tunnel.
 #[inline(always)]
 fn decide<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, is_new: u32) -> bool {
     packet.begin_rewrite();
@@ -36,7 +37,7 @@ fn decide<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, is_new: u32) -> bool 
     if begins {
         *flags |= CtFlags::MASQUERADED;
     }
-    *flags & CtFlags::MASQUERADED != 0
+    *flags & (CtFlags::MASQUERADED | CtFlags::WHILE_ENCRYPTING) == CtFlags::MASQUERADED
 }
 
 #[inline(always)]
