@@ -12,13 +12,24 @@ use crate::peer::Peer;
 /// Of each family.
 const MOST_UNPUBLISHED: usize = 64;
 
-/// The addresses beside the node's internal ones that its record lacks. `held` are all that it has, each with its device.
-pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)]) -> BTreeSet<IpAddr> {
+/// The addresses beside the node's internal ones that its record lacks, and the ExternalIPs there that move between the nodes of its
+/// cluster. `held` are all that it has, each with its device.
+pub(crate) fn of_own(own: &Node, held: &[(u32, IpAddr)], peers: &[Peer]) -> BTreeSet<IpAddr> {
     let internal: BTreeSet<IpAddr> = own.ips(AddressKind::InternalIp).collect();
     let cards: BTreeSet<u32> = held.iter().filter(|(_, ip)| internal.contains(ip)).map(|(card, _)| *card).collect();
     let beside = held.iter().filter(|(card, _)| cards.contains(card)).map(|(_, ip)| *ip);
     let served = beside.filter(|ip| has_family(own, ip.is_ipv6()) && !ip.is_loopback());
-    served.filter(|ip| own.addresses.iter().all(|recorded| recorded.ip != *ip)).collect()
+    let is_of_peer = |ip: IpAddr| {
+        let mut nodes = peers.iter().map(|peer| &peer.node).filter(|node| node.cluster == own.cluster);
+        nodes.any(|node| {
+            node.ips(AddressKind::ExternalIp).chain(node.floating_addresses().map(|it| it.ip)).any(|it| it == ip)
+        })
+    };
+    let floats = |ip: &IpAddr| {
+        let mut recorded = own.addresses.iter().filter(|recorded| recorded.ip == *ip);
+        recorded.all(|recorded| recorded.kind == AddressKind::ExternalIp && is_of_peer(*ip))
+    };
+    served.filter(floats).collect()
 }
 
 /// The other addresses of the node, which its peers do not know. Masquerading takes the first of a family, and kube-proxy's IPVS adds thousands.
@@ -55,8 +66,8 @@ pub(crate) fn dated(
     kept.chain(added).take(FloatingAddress::MOST).collect()
 }
 
-/// Gives each peer those that it holds, except any that would let it speak for this node, another one, or a pod. The ipcache
-/// chooses among several holders in the same way.
+/// Gives each peer those that it holds, except any that would let it speak for this node, another one, or a pod. ExternalIPs move
+/// within a cluster. The ipcache chooses among several holders in the same way.
 pub(crate) fn admit(peers: &mut [Peer], own: &Node, held: impl Iterator<Item = IpAddr>) {
     let mut holders = BTreeMap::new();
     for (at, peer) in peers.iter().enumerate() {
@@ -70,7 +81,10 @@ pub(crate) fn admit(peers: &mut [Peer], own: &Node, held: impl Iterator<Item = I
     }
     let mut known: Vec<IpNet> = held.map(IpNet::from).collect();
     for node in peers.iter().map(|peer| &*peer.node).chain([own]) {
-        known.extend(node.addresses.iter().map(|address| IpNet::from(address.ip)));
+        let is_held_in_cluster =
+            |ip| holders.get(&ip).is_some_and(|(_, _, at)| peers[*at].node.cluster == node.cluster);
+        let fixed = node.addresses.iter().filter(|it| it.kind != AddressKind::ExternalIp || !is_held_in_cluster(it.ip));
+        known.extend(fixed.map(|address| IpNet::from(address.ip)));
         known.extend(node.pod_cidrs().map(net));
     }
     let mut known = IpNet::aggregate(&known);
@@ -103,9 +117,9 @@ mod tests {
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         let held = [(2, ip("192.0.2.1")), (2, ip("fd77::1")), (2, ip("127.0.0.1")), (3, ip("fd78::1"))];
         let mut own = node("east", 1, None);
-        assert!(of_own(&own, &held).is_empty());
+        assert!(of_own(&own, &held, &[]).is_empty());
         own.addresses.push(model::NodeAddress { kind: AddressKind::CiliumInternalIp, ip: ip("fd00::1") });
-        assert_eq!(of_own(&own, &held), [ip("fd77::1")].into());
+        assert_eq!(of_own(&own, &held, &[]), [ip("fd77::1")].into());
     }
 
     #[test]
@@ -114,6 +128,23 @@ mod tests {
         let mut peers = [peer(2, claimed), peer(3, "")];
         admit(&mut peers, &node("east", 1, None), [[198, 51, 100, 1].into()].into_iter());
         assert_eq!(peers[0].floating, [IpAddr::from([198, 51, 100, 2])]);
+    }
+
+    #[test]
+    fn an_external_address_floats_only_within_its_cluster() {
+        let ip = IpAddr::from([198, 51, 100, 1]);
+        let mut own = node("east", 1, None);
+        own.addresses.push(model::NodeAddress { kind: AddressKind::ExternalIp, ip });
+        let held = [(2, [192, 0, 2, 1].into()), (2, ip)];
+        let mut peers = [peer(2, "198.51.100.1@1")];
+        assert_eq!([&peers[..], &[]].map(|peers| of_own(&own, &held, peers).len()), [1, 0]);
+        admit(&mut peers, &own, [].into_iter());
+        assert_eq!(peers[0].floating, [ip]);
+
+        own.cluster = "west".parse().unwrap();
+        let mut peers = [peer(2, "198.51.100.1@1")];
+        admit(&mut peers, &own, [].into_iter());
+        assert!(peers[0].floating.is_empty());
     }
 
     #[test]

@@ -19,6 +19,8 @@ pub struct Claim {
     pub tunnel_endpoint: Option<IpAddr>,
     /// As in [`IpcacheRow`].
     pub is_on_underlay: bool,
+    /// It is an ExternalIP that another node of the cluster may hold instead.
+    pub may_float: bool,
     /// The encryption key index.
     pub encrypt_key: u8,
     /// The source and the cluster that make the claim.
@@ -58,7 +60,7 @@ pub struct Core {
 
 impl Claim {
     pub(crate) fn without_tunnel(identity: NumericIdentity, origin: Origin) -> Self {
-        Self { identity, tunnel_endpoint: None, is_on_underlay: false, encrypt_key: 0, origin }
+        Self { identity, tunnel_endpoint: None, is_on_underlay: false, may_float: false, encrypt_key: 0, origin }
     }
 
     fn row(self, prefix: Prefix, policy_revision: u64) -> IpcacheRow {
@@ -266,10 +268,15 @@ impl Core {
     }
 
     fn winner(&mut self, prefix: Prefix, ips: &Snapshot<IpClaim>, holder: Option<&Origin>) -> Option<Claim> {
+        if let Some(holder) = self.holder_of_external(prefix) {
+            self.conflicts.remove(&prefix);
+            return Some(self.named(prefix, holder));
+        }
         let imported = ips.range(|(key, _)| key.cmp(&prefix)).map(|row| Claim {
             identity: row.entry.identity,
             tunnel_endpoint: row.entry.host_ip.filter(|host| !self.own_ips.contains(host)),
             is_on_underlay: false,
+            may_float: false,
             encrypt_key: row.entry.key,
             origin: row.origin.clone(),
         });
@@ -323,6 +330,14 @@ impl Core {
         let mut named = std::iter::once(prefix).chain(wider(prefix)).filter_map(|range| self.cidrs.get(&range));
         let identity = named.find(|cidr| !cidr.is_of_node()).unwrap_or(&latest.claim).identity;
         Some(Claim { identity, ..latest.claim.clone() })
+    }
+
+    /// An ExternalIP is behind the node that has seen it last, whichever nodes of its cluster list it.
+    fn holder_of_external(&self, prefix: Prefix) -> Option<Claim> {
+        let holder = self.latest_holder(prefix)?;
+        let listed = self.nodes.get(&prefix).filter(|claims| !claims.is_empty())?;
+        let gives_way = |claim: &Claim| claim.may_float && claim.origin.cluster == holder.origin.cluster;
+        listed.iter().all(gives_way).then_some(Claim { identity: NumericIdentity::REMOTE_NODE, ..holder })
     }
 
     fn node_around(&self, prefix: Prefix) -> Option<&Claim> {

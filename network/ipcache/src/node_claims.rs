@@ -26,7 +26,7 @@ pub struct Own {
     pub floating: FloatingCover,
 }
 
-/// A node's claim about a [floating address](model::FloatingAddress). It counts only where there is no other.
+/// A node's claim about a [floating address](model::FloatingAddress). It counts only where there is no other, or only for an ExternalIP.
 #[derive(Debug, Clone, PartialEq)]
 pub struct FloatingClaim {
     pub(crate) prefix: Prefix,
@@ -69,6 +69,7 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
         identity,
         tunnel_endpoint,
         is_on_underlay: false,
+        may_float: false,
         encrypt_key: node.encryption_key,
         origin: Origin::new(source, node.cluster.clone()),
     };
@@ -83,7 +84,9 @@ pub fn node_claims(node: &Node, own: &Own) -> Vec<(Prefix, Claim)> {
         let is_at_card = address.kind == AddressKind::InternalIp || node.held_external_ips().any(|ip| ip == address.ip);
         let endpoint = tunnel.filter(|_| address.kind == AddressKind::CiliumInternalIp || (is_at_card && takes_tunnel));
         let is_on_underlay = tunnel.is_some() && is_at_card;
-        claims.push((Prefix::host(address.ip), Claim { is_on_underlay, ..claim(identity, endpoint, source) }));
+        let may_float = address.kind == AddressKind::ExternalIp && !(is_own && is_at_card);
+        claims
+            .push((Prefix::host(address.ip), Claim { is_on_underlay, may_float, ..claim(identity, endpoint, source) }));
     }
     for ip in node.health_ips() {
         claims.push((Prefix::host(ip), claim(NumericIdentity::HEALTH, tunnel, source)));
@@ -111,6 +114,7 @@ pub fn floating_claims(node: &Node, own: &Own) -> Vec<FloatingClaim> {
                 identity: own.world_of(prefix),
                 tunnel_endpoint: Some(tunnel),
                 is_on_underlay: true,
+                may_float: false,
                 encrypt_key: node.encryption_key,
                 origin: Origin::new(node.source, node.cluster.clone()),
             };

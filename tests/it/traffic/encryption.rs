@@ -220,6 +220,8 @@ fn through_the_tunnel(method: &Method, overhead: usize) {
     .in_both_families("fragments", ways::encrypted_fragments_pass)
     .in_both_families("backends on nodes", ways::connections_to_backends_on_nodes_are_covered)
     .in_both_families("UDP on a node", addresses::a_server_of_udp_on_a_node_answers_from_the_asked_address)
+    .step("an external address that has moved", addresses::an_external_address_is_covered_at_its_holder)
+    .step("an early flow", addresses::an_early_flow_takes_the_tunnel_once_its_node_is_known)
     .step("a floating backend", addresses::a_backend_at_a_floating_address_is_covered)
     .step("UDP by its device", addresses::a_server_of_udp_answers_through_the_device_that_was_asked)
     .in_both_families("errors", leaks::errors_quote_only_headers)

@@ -40,8 +40,10 @@ impl Reconciler {
             false => ("pods' packets for it are NOT encrypted", "allow it by --encryption-clear-addresses"),
         };
         let is_published = |ip: &IpAddr| self.floating.iter().any(|address| address.ip == *ip);
-        let first =
-            floating::of_own(&self.own, &self.held).into_iter().filter(is_meant).find(|ip| !is_published(ip))?;
+        let first = floating::of_own(&self.own, &self.held, &self.peers)
+            .into_iter()
+            .filter(is_meant)
+            .find(|ip| !is_published(ip))?;
         let text = format!(
             "{first} is not published, so {result}. This node has more than {} addresses that its record lacks: list \
              those that stay as ExternalIPs of the Node, or {advice}",

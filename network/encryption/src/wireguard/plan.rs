@@ -1,7 +1,7 @@
 //! Computes the peers of both devices, and through which one each node is reached.
 
-use std::collections::BTreeMap;
-use std::net::SocketAddr;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use datapath::encryption::WIREGUARD_PORTS;
@@ -74,7 +74,8 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
         let handshake = keys[*at][MAIN].and_then(|key| views[MAIN].handshakes.get(&key));
         (peers[*at].node.cluster != config.own.cluster, std::cmp::Reverse(handshake))
     });
-    let mut taken = [const { std::collections::BTreeSet::new() }; 2];
+    let mut taken = [const { BTreeSet::new() }; 2];
+    let floating = peers.iter().flat_map(|peer| peer.floating.iter().copied()).collect();
     plan.ways = vec![MAIN; peers.len()];
     for at in order {
         let (peer, [Some(main), spare]) = (&peers[at], keys[at]) else { continue };
@@ -90,7 +91,7 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
             let address = peer.node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
             let wanted = PeerConfig {
                 endpoint: address.map(|ip| SocketAddr::new(ip, WIREGUARD_PORTS[device])),
-                allowed: allowed(config, peer).filter(|range| taken[device].insert(*range)).collect(),
+                allowed: allowed(config, peer, &floating).filter(|range| taken[device].insert(*range)).collect(),
                 keepalive: if keepalive == 0 && !views[device].has_answered(&key) {
                     first_keepalive
                 } else {
@@ -108,12 +109,17 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
     plan
 }
 
-/// A remote cluster's nodes have only its own addresses: `clustermesh` refuses the others.
-fn allowed<'a>(config: &Config, Peer { node, floating, .. }: &'a Peer) -> impl Iterator<Item = IpNet> + 'a {
+/// A remote cluster's nodes have only its own addresses: `clustermesh` refuses the others. One of `all_floating` is only its holder's.
+fn allowed<'a>(
+    config: &Config,
+    Peer { node, floating, .. }: &'a Peer,
+    all_floating: &'a BTreeSet<IpAddr>,
+) -> impl Iterator<Item = IpNet> + 'a {
     let is_native = config.datapath.native_routing;
     let addresses = node.addresses.iter().filter(move |it| is_native || it.kind != AddressKind::CiliumInternalIp);
     let pods = node.pod_cidrs().filter(move |range| is_native && range.bits() > 0);
-    addresses.map(|address| address.ip).chain(floating.iter().copied()).map(IpNet::from).chain(pods.map(crate::net))
+    let fixed = addresses.map(|address| address.ip).filter(|ip| !all_floating.contains(ip));
+    fixed.chain(floating.iter().copied()).map(IpNet::from).chain(pods.map(crate::net))
 }
 
 #[cfg(test)]

@@ -235,3 +235,53 @@ pub(super) fn only_an_option_opens_a_further_address_to_clear_packets(cluster: &
     ensure!(asks_from(OTHER).is_err(), "a clear packet of a pod reaches an address that no option names");
     change("del")
 }
+
+/// The file of a Node that lists an address as its ExternalIP.
+fn list_as_external(cluster: &Cluster, node: &str, address: Ipv4Addr) -> Result<()> {
+    let status = json!({"addresses": [{"type": "ExternalIP", "address": address}]});
+    let node = json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": node}, "status": status});
+    cluster.mesh.manifests("east")?.write("external.json", &node.to_string())
+}
+
+/// Regression: the node that only listed the address counted, and not the one that had it.
+pub(super) fn an_external_address_is_covered_at_its_holder(cluster: &Cluster) -> Result<()> {
+    const MOVED: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 115);
+    let Cluster { client, nodes: [_, other], mesh, .. } = cluster;
+    list_as_external(cluster, "east-1", MOVED)?;
+    cluster.shows("statedb show ipcache", &MOVED.to_string())?;
+    other.run(&format!("ip address add {MOVED}/32 dev eth0"))?;
+    let mut tapped = Tapped::of(&mesh.plan);
+    tapped.nodes.push(MOVED.into());
+    wait_until("the pod gets an answer, and nothing is in the clear", SETTLE * 2, || {
+        let wiretap = Wiretap::at(tapped.clone())?;
+        let connection = client.connect((MOVED, PORT).into())?;
+        ensure!(connection.seen_as == client.ip(false), "it is masqueraded, and so beside the tunnel");
+        let heard = wiretap.stop()?;
+        ensure!(heard.clear.is_empty(), "{}", heard.clear.join("; "));
+        Ok(())
+    })?;
+    mesh.manifests("east")?.remove("external.json")?;
+    other.run(&format!("ip address del {MOVED}/32 dev eth0")).map(drop)
+}
+
+/// Regression: a flow that was masqueraded while its destination was unknown stayed so, and in the clear.
+pub(super) fn an_early_flow_takes_the_tunnel_once_its_node_is_known(cluster: &Cluster) -> Result<()> {
+    const LATE: Ipv4Addr = Ipv4Addr::new(192, 168, 240, 116);
+    let Cluster { client, nodes: [node, other], mesh, .. } = cluster;
+    other.run(&format!("ip address add {LATE}/32 dev lo"))?;
+    let receiver = other.enter(|| UdpSocket::bind((LATE, 8090)))?;
+    receiver.set_read_timeout(Some(Duration::from_millis(300)))?;
+    let sender = client.udp((LATE, 8090).into())?;
+    let arrives_from = |source| {
+        wait_until(&format!("a datagram arrives from {source}"), SETTLE * 2, || {
+            sender.send(b"?")?;
+            ensure!(receiver.recv_from(&mut [0; 1])?.1.ip() == source, "it has another source");
+            Ok(())
+        })
+    };
+    arrives_from(node.ip(false))?;
+    list_as_external(cluster, "east-2", LATE)?;
+    arrives_from(client.ip(false))?;
+    mesh.manifests("east")?.remove("external.json")?;
+    other.run(&format!("ip address del {LATE}/32 dev lo")).map(drop)
+}
