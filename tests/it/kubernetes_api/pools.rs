@@ -9,11 +9,16 @@ use super::objects::{WITHIN, api};
 const SERVICES: &str = "/api/v1/namespaces/default/services";
 const POOLS: &str = "/apis/cilium.io/v2/ciliumloadbalancerippools";
 
+/// A Service's spec. It has no node port, because a random one could be the one that the chart asks for later.
+pub(super) fn load_balancer() -> Value {
+    json!({"type": "LoadBalancer", "allocateLoadBalancerNodePorts": false, "ports": [{"port": 80}]})
+}
+
 pub(super) fn services_get_addresses_and_foreign_ones_stay(mesh: &mut Mesh) -> Result<()> {
     let object = |name: &str, field: &str, value| json!({"apiVersion": "v1", "kind": "Service", "metadata": {"name": name}, field: value});
     let status = |ip: &str| json!({"loadBalancer": {"ingress": [{"ip": ip}]}});
     for name in ["cloud", "first", "second"] {
-        api(mesh).apply(SERVICES, &object(name, "spec", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
+        api(mesh).apply(SERVICES, &object(name, "spec", load_balancer()))?;
     }
     api(mesh).apply_status(SERVICES, &object("cloud", "status", status("192.0.2.0")))?;
     let has = |mesh: &Mesh, name: &str, ip: Value, condition: Value| {
@@ -41,7 +46,8 @@ pub(super) fn services_get_addresses_and_foreign_ones_stay(mesh: &mut Mesh) -> R
     let words = [operator.command_line(), &["--default-lb-service-ipam=none".to_owned()]].concat();
     operator.stop()?;
     mesh.restart_as(|parts| parts.operators.get_mut("east"), words)?;
-    let named = json!({"type": "LoadBalancer", "loadBalancerClass": "io.cilium/l2-announcer", "ports": [{"port": 80}]});
+    let mut named = load_balancer();
+    named["loadBalancerClass"] = json!("io.cilium/l2-announcer");
     api(mesh).apply(SERVICES, &object("third", "spec", named))?;
     api(mesh).apply(POOLS, &pool)?;
     // The pool has one free address, and `second` is older.

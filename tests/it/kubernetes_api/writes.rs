@@ -128,7 +128,7 @@ pub(super) fn authors_learn_what_became_of_their_objects(mesh: &mut Mesh) -> Res
         }
     }
     let object = |version: &str, kind: &str, spec: Value| json!({"apiVersion": version, "kind": kind, "metadata": {"name": "web"}, "spec": spec});
-    apply(mesh, SERVICES, object("v1", "Service", json!({"type": "LoadBalancer", "ports": [{"port": 80}]})))?;
+    apply(mesh, SERVICES, object("v1", "Service", super::pools::load_balancer()))?;
     has_event(mesh, "Service", "LoadBalancer has no address yet")?;
     let policy = object(
         "networking.k8s.io/v1",
