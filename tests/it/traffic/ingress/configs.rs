@@ -224,12 +224,27 @@ pub(crate) fn ask_for_authorisation_as_their_client(cluster: &Cluster) -> Result
     let filter = typed("extensions.filters.http.ext_authz.v3.ExtAuthz", json!({"http_service": asked}));
     let manager = &mut guarded["spec"]["resources"][0]["filter_chains"][0]["filters"][0]["typed_config"];
     manager["httpFilters"][0] = json!({"name": "authorisation", "typed_config": filter});
-    let _file = Objects::new(cluster, "guarded", &[service("guarded", &json!({"app": "far"})), guarded])?;
+    let fronted = service("guarded", &json!({"app": "far"}));
+    let file = Objects::new(cluster, "guarded", &[fronted.clone(), guarded.clone()])?;
     let at = addresses(cluster, "demo/guarded", false, 1)?.cluster_ip;
     let only = |app: &str| [spec("app=far", "ingress", &[json!({"fromEndpoints": [{"matchLabels": {"app": app}}]})])];
     let _policy = Policy::new(cluster, &only("client"))?;
     gets(&cluster.near, at, "GET /", "403")?;
-    gets(&cluster.client, at, "GET /", "near").map(drop)
+    gets(&cluster.client, at, "GET /", "near")?;
+
+    // In HTTP/1.1, a body with a wrong length could pass for the next call of its connection.
+    const OPTIONS: &str = "extensions.upstreams.http.v3.HttpProtocolOptions";
+    let options = typed(OPTIONS, json!({"use_downstream_protocol_config": {"http_protocol_options": {}}}));
+    guarded["spec"]["resources"][2]["typed_extension_protocol_options"][format!("envoy.{OPTIONS}")] = options;
+    file.change(&[fronted, guarded])?;
+    wait_until("the detour ends a connection after its call", SETTLE, || {
+        gets(&cluster.client, at, "GET /", "near")?;
+        let page = cluster.nodes[0].run("curl -sS --noproxy '*' http://127.0.0.1:9964/metrics")?;
+        let counts = |line: &&str| line.contains("downstream_cx_max_requests_reached") && line.contains("detour");
+        ensure!(page.lines().filter(counts).any(|line| !line.ends_with(" 0")), "it has ended none");
+        Ok(())
+    })?;
+    gets(&cluster.near, at, "GET /", "403").map(drop)
 }
 
 /// Regression: one cluster made the node's Envoy grow by 300 MiB, and nothing limited their number.
