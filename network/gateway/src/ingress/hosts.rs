@@ -115,19 +115,17 @@ impl Hosts {
             |host: &Option<String>, condition| routes(self.paths.get(host).map_or(&[], Vec::as_slice), condition);
         let mut hosts: BTreeMap<Option<String>, Vec<Group>> = BTreeMap::new();
         for host in self.paths.keys().filter(|host| host.is_some()) {
+            // A browser tries the connection that it has for another host of the certificate.
+            let is_passed = matches!(self.tls.get(host), Some(Tls::Passed(Some(_))));
+            let is_misdirected = name == SECURE && is_passed && self.paths[host].is_empty();
             let Some(condition) = host.as_deref().and_then(with_one_label) else {
-                // A browser tries the connection that it has for another host of the certificate.
-                let is_passed = matches!(self.tls.get(host), Some(Tls::Passed(Some(_))));
-                let is_misdirected = name == SECURE && is_passed && self.paths[host].is_empty();
                 hosts.insert(host.clone(), vec![if is_misdirected { respond(421, None) } else { group(host, None) }]);
                 continue;
             };
             // Names with more labels need the rules without a host, of which each wildcard must not get a copy.
             let place = if self.paths.contains_key(&None) { None } else { host.clone() };
-            hosts
-                .entry(place)
-                .or_default()
-                .extend([group(host, Some(condition.clone())), respond(404, Some(condition))]);
+            let otherwise = respond(if is_misdirected { 421 } else { 404 }, Some(condition.clone()));
+            hosts.entry(place).or_default().extend([group(host, Some(condition)), otherwise]);
         }
         if self.paths.contains_key(&None) {
             hosts.entry(None).or_default().push(group(&None, None));

@@ -1,5 +1,6 @@
 //! Gives each host name of the shared Ingresses to the namespace that serves it, or else to that of the oldest Ingress that would.
 
+use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
@@ -29,7 +30,7 @@ const CLOSED_COPIES: usize = 7;
 /// Who has been served until now.
 #[derive(Debug, Clone, Default)]
 pub struct Holders {
-    /// The namespace of each host.
+    /// The namespace of each host, and after commas those of its guests. The first is empty for a guest within another's wildcard.
     hosts: BTreeMap<String, String>,
     /// Those of an earlier operator, until the first plan has taken them over.
     pub(crate) ports: Vec<Held>,
@@ -37,7 +38,13 @@ pub struct Holders {
     refused: Vec<Ingress>,
 }
 
-pub(super) struct Owners<'a>(BTreeMap<&'a str, &'a Ingress>);
+pub(super) struct Owners<'a> {
+    by_host: BTreeMap<&'a str, &'a Ingress>,
+    /// Those that serve a host of another namespace, by host and own namespace. One of them gets it when the owner leaves.
+    guests: BTreeMap<(&'a str, &'a str), &'a Ingress>,
+    /// The exact hosts that come with a wildcard, by namespace and wildcard. They stay when it goes.
+    within: BTreeMap<(&'a str, String), Vec<(&'a str, &'a Ingress)>>,
+}
 
 impl Holders {
     /// Those that an earlier operator has noted, in any of its objects.
@@ -62,8 +69,16 @@ impl Holders {
     }
 
     fn held_by<'a>(&self, ingress: &'a Ingress) -> impl Iterator<Item = &'a str> {
-        let is_held = |host: &&str| self.hosts.get(*host).is_some_and(|holder| **holder == *ingress.namespace);
-        served_by(ingress).into_iter().filter(is_held)
+        served_by(ingress).into_iter().filter(|host| self.namespaces_of(host).next() == Some(&ingress.namespace))
+    }
+
+    fn visited_by<'a>(&self, ingress: &'a Ingress) -> impl Iterator<Item = &'a str> {
+        let is_guest = |host: &&str| self.namespaces_of(host).skip(1).any(|guest| *guest == *ingress.namespace);
+        served_by(ingress).into_iter().filter(is_guest)
+    }
+
+    fn namespaces_of(&self, host: &str) -> impl Iterator<Item = &str> {
+        self.hosts.get(host).into_iter().flat_map(|namespaces| namespaces.split(','))
     }
 
     pub(super) fn note_in(&self, object: &mut Value) {
@@ -72,37 +87,70 @@ impl Holders {
 }
 
 impl<'a> Owners<'a> {
-    /// With the hosts that their holders still serve. The oldest Ingress must come first.
-    pub(super) fn new(ingresses: impl Iterator<Item = &'a Ingress>, holders: Option<&Holders>) -> Self {
-        let mut owners = BTreeMap::new();
-        for ingress in ingresses {
-            for host in holders.into_iter().flat_map(|holders| holders.held_by(ingress)) {
-                owners.entry(host).or_insert(ingress);
+    /// With the hosts that their holders still serve, and those that guests inherit. The oldest Ingress must come first.
+    pub(super) fn new(ingresses: &[&'a Ingress], holders: Option<&'a Holders>) -> Self {
+        let mut owners = Self { by_host: BTreeMap::new(), guests: BTreeMap::new(), within: BTreeMap::new() };
+        for &ingress in ingresses {
+            let exact = served_by(ingress).into_iter().filter(|host| !host.starts_with('*'));
+            for (host, wildcard) in exact.filter_map(|host| Some((host, wildcard_of(host)?))) {
+                owners.within.entry((&ingress.namespace, wildcard)).or_default().push((host, ingress));
             }
         }
-        Self(owners)
+        let Some(holders) = holders else { return owners };
+        let (mut held, mut visited) = (Vec::new(), Vec::new());
+        for ingress in ingresses.iter().copied().chain(holders.refused()) {
+            held.extend(holders.held_by(ingress).map(|host| (host, ingress)));
+            visited.extend(holders.visited_by(ingress).map(|host| (host, ingress)));
+        }
+        // A wildcard comes last, so that it brings along no host of another namespace.
+        held.sort_by_key(|(host, _)| host.starts_with('*'));
+        visited.sort_by_key(|(host, _)| host.starts_with('*'));
+        for (host, ingress) in held {
+            owners.give(host, ingress);
+        }
+        for (host, ingress) in visited {
+            if owners.owner_of(host).is_none() {
+                owners.give(host, ingress);
+            }
+        }
+        owners
     }
 
-    /// Notes the free hosts of an Ingress, and returns those of other namespaces with their owners. The oldest must come first.
+    /// Notes the hosts that an Ingress gets, and returns those of other namespaces with their owners. The oldest must come first.
     pub(super) fn claim(&mut self, ingress: &'a Ingress) -> BTreeMap<&'a str, &'a Ingress> {
         let served = served_by(ingress);
         let named = served.iter().copied().chain(certified_by(ingress));
         let owned = named.filter_map(|host| Some((host, self.owner_of(host)?)));
-        let taken = owned.filter(|(_, owner)| !admits(owner, &ingress.namespace)).collect();
-        for host in served {
-            if self.owner_of(host).is_none() {
-                self.0.insert(host, ingress);
+        let taken: BTreeMap<_, _> = owned.filter(|(_, owner)| !admits(owner, &ingress.namespace)).collect();
+        for host in served.into_iter().filter(|host| !taken.contains_key(host)) {
+            if self.owner_of(host).is_some_and(|owner| owner.namespace != ingress.namespace) {
+                self.guests.entry((host, &ingress.namespace)).or_insert(ingress);
+            } else {
+                self.give(host, ingress);
             }
         }
         taken
     }
 
+    /// Does nothing if that very name has an owner.
+    fn give(&mut self, host: &'a str, ingress: &'a Ingress) {
+        let Entry::Vacant(free) = self.by_host.entry(host) else { return };
+        free.insert(ingress);
+        for (exact, its_ingress) in self.within.remove(&(&ingress.namespace, host.to_owned())).unwrap_or_default() {
+            self.by_host.entry(exact).or_insert(its_ingress);
+        }
+    }
+
     pub(super) fn holders(&self, has_room: impl Fn(&Ingress) -> bool) -> Holders {
-        let all = self.0.iter().map(|(host, owner)| (*host, *owner));
+        let all = self.by_host.iter().map(|(host, owner)| (*host, *owner));
         let (served, waiting): (Vec<_>, Vec<_>) = all.partition(|(_, owner)| has_room(owner));
         let bytes = |host: &str, owner: &Ingress| NOTE_OVERHEAD + host.len() + owner.namespace.len();
         let noted = served.into_iter().chain(in_turn(waiting, WAITING_BYTES, bytes));
-        let hosts = noted.map(|(host, owner)| (host.to_owned(), owner.namespace.to_string())).collect();
+        let mut hosts: BTreeMap<_, _> =
+            noted.map(|(host, owner)| (host.to_owned(), owner.namespace.to_string())).collect();
+        for ((host, namespace), _) in self.guests.iter().filter(|(_, guest)| has_room(guest)) {
+            hosts.entry((*host).to_owned()).or_default().extend([",", namespace]);
+        }
         Holders { hosts, ..Holders::default() }
     }
 
@@ -119,7 +167,7 @@ impl<'a> Owners<'a> {
             let (Some(host), Tls::Terminated(secret)) = (host, tls) else { return None };
             self.owner_of(host).filter(|owner| !admits(owner, &secret.namespace)).map(|owner| (host.clone(), owner))
         });
-        let served = self.0.iter().map(|(host, owner)| ((*host).to_owned(), *owner));
+        let served = self.by_host.iter().map(|(host, owner)| ((*host).to_owned(), *owner));
         let hosts: BTreeMap<_, _> = of_strangers.chain(served).collect();
         for (host, owner) in hosts.iter().filter(|(host, owner)| has_room(owner) && !host.starts_with('*')) {
             let name = Some(host.clone());
@@ -134,7 +182,7 @@ impl<'a> Owners<'a> {
 
     /// Closes TLS for the hosts whose connections another namespace would get by a wider name.
     pub(super) fn keep_from_passthrough(&self, listener: &mut Hosts, has_room: impl Fn(&Ingress) -> bool) {
-        for (host, owner) in self.0.iter().filter(|(_, owner)| has_room(owner)) {
+        for (host, owner) in self.by_host.iter().filter(|(_, owner)| has_room(owner)) {
             close_passthrough(listener, host, owner);
         }
     }
@@ -145,7 +193,7 @@ impl<'a> Owners<'a> {
             let has_paths = |name| listener.paths.contains_key(&name);
             has_paths(None) || has_paths(wildcard_of(host)) || matches!(listener.tls_for(host), Some(Tls::Passed(_)))
         };
-        let waiting = self.0.iter().filter(|(host, owner)| !has_room(owner) && !host.starts_with('*'));
+        let waiting = self.by_host.iter().filter(|(host, owner)| !has_room(owner) && !host.starts_with('*'));
         let exposed = waiting.filter(|(host, _)| has_wider_rule(host)).map(|(host, owner)| (*host, *owner)).collect();
         let mut names = BTreeMap::<_, Vec<String>>::new();
         for (host, owner) in in_turn(exposed, SPARE_BYTES, |host, _| CLOSED_BYTES + CLOSED_COPIES * host.len()) {
@@ -157,8 +205,8 @@ impl<'a> Owners<'a> {
     }
 
     fn owner_of(&self, host: &str) -> Option<&'a Ingress> {
-        let wildcard = || self.0.get(wildcard_of(host)?.as_str());
-        self.0.get(host).or_else(wildcard).copied()
+        let wildcard = || self.by_host.get(wildcard_of(host)?.as_str());
+        self.by_host.get(host).or_else(wildcard).copied()
     }
 }
 

@@ -71,7 +71,7 @@ impl<'a> Shared<'a> {
         };
         let is_enforced = options.api.defaults.have(NewDefault::HostOwners);
         let mut listener = no_hosts(options.ingress_hostnetwork_shared_listener_port, options);
-        let mut owners = Owners::new(ingresses.iter().copied().chain(refused), self.holders);
+        let mut owners = Owners::new(ingresses, self.holders);
         let mut served = Vec::new();
         let mut problems = Vec::new();
         for &ingress in ingresses {

@@ -2,6 +2,7 @@
 
 mod certificates;
 mod closed_paths;
+mod edits;
 mod owners;
 mod room;
 
