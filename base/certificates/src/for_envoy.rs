@@ -18,6 +18,7 @@ const TLS_FEATURE: &str = "1.3.6.1.5.5.7.1.24";
 /// # Errors
 /// If either cannot be read, the key is too weak, or they do not belong together. The paths are only for messages.
 pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &str)) -> Result<(), CertificateError> {
+    check_line_ends(cert, cert_text)?;
     let (chain, key_der) = (certificates(cert, cert_text)?, private_key(key, key_text)?);
     let leaf = parse(cert, &chain[0])?;
     let unusable = |why: &str| CertificateError::Unusable {
@@ -57,7 +58,17 @@ pub fn count_names(chain: &str) -> usize {
 /// # Errors
 /// If there is none, or one cannot be read. The path is only for messages.
 pub fn check_bundle(path: &Path, text: &str) -> Result<(), CertificateError> {
+    check_line_ends(path, text)?;
     certificates(path, text).map(drop)
+}
+
+/// `cat` makes such a line of files without a last newline.
+fn check_line_ends(path: &Path, text: &str) -> Result<(), CertificateError> {
+    if text.contains("-----END CERTIFICATE----------BEGIN") {
+        let why = "the next block begins in its last line: put a newline between them".to_owned();
+        return Err(CertificateError::Damaged { path: path.to_owned(), what: "PEM block", why });
+    }
+    Ok(())
 }
 
 fn why_refused(leaf: &X509Certificate<'_>, public: &PublicKey<'_>) -> Option<&'static str> {
@@ -116,6 +127,8 @@ mod tests {
                 .push(CustomExtension::from_oid_content(&[1, 3, 6, 1, 5, 5, 7, 1, 24], status_request));
         });
         assert!(refusal(stapled).contains("Must-Staple"));
+        let [chain, key] = texts(|_| {});
+        assert!(refusal([chain.trim_end().repeat(2), key]).contains("put a newline between them"));
         let cut_off = texts(|_| {}).map(|text| text.replace("-----END CERTIFICATE-----", ""));
         assert!(refusal(cut_off).contains("no line that begins with -----END"));
     }

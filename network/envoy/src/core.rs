@@ -153,7 +153,9 @@ impl Core {
         self.translate_stale(secrets, ports);
         self.stale.extend(self.references.with_room(self.settings.namespace_limit));
         self.translate_stale(secrets, ports);
-        self.unusable.retain(|key| self.served.values().any(|served| served.refused.contains(key)));
+        // Envoy keeps a secret while a chain with it drains, and refuses it only once.
+        let is_named = |key: &Key| self.served.values().any(|served| served.refused.contains(key));
+        self.unusable.retain(|key| self.delta.is_subscribed(key) || is_named(key));
     }
 
     /// Envoy would refuse whichever of the two listeners comes second, and after its restart that may be the other.

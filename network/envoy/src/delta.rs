@@ -50,7 +50,15 @@ struct Session {
     probing: BTreeMap<String, (Key, RouteSearch)>,
     /// What finished ones have found, by table.
     refused_routes: Vec<(Key, Vec<RefusedRoute>)>,
+    /// The secrets that it has refused, wanted or not.
+    refused_secrets: Vec<RefusedSecret>,
     fence: Option<Fence>,
+}
+
+pub(crate) struct RefusedSecret {
+    pub(crate) key: Key,
+    pub(crate) version: String,
+    pub(crate) why: String,
 }
 
 /// An empty response that waits for its answer.
@@ -110,17 +118,20 @@ impl Delta {
                 }
                 session.searches.insert(key, search);
             }
-        } else if let Some((key, version)) = session.unanswered.remove(&request.nonce)
-            && let Some(wanted) = self.wanted.get(&key).filter(|wanted| wanted.version == version)
-        {
-            match refusal {
-                Some(why) => {
+        } else if let Some((key, version)) = session.unanswered.remove(&request.nonce) {
+            let wanted = self.wanted.get(&key).filter(|wanted| wanted.version == version);
+            if let Some(why) = refusal.clone().filter(|_| key.0 == Kind::Secret) {
+                session.refused_secrets.push(RefusedSecret { key: key.clone(), version, why });
+            }
+            match (wanted, refusal) {
+                (Some(wanted), Some(why)) => {
                     session.refused.insert(key.clone(), why);
                     session.begin_search(wanted);
                     session.unsent.insert(key);
                 }
                 // A cluster may have been removed before this answer came.
-                None => session.unsent.extend(session.refused.remove(&key).map(|_| key)),
+                (Some(_), None) => session.unsent.extend(session.refused.remove(&key).map(|_| key)),
+                (None, _) => {}
             }
         }
         for key in request.unsubscribe.into_iter().map(|name| Key(kind, name)) {
@@ -257,6 +268,14 @@ impl Delta {
         std::mem::take(&mut self.session.refused_routes)
     }
 
+    pub(crate) fn take_refused_secrets(&mut self) -> Vec<RefusedSecret> {
+        std::mem::take(&mut self.session.refused_secrets)
+    }
+
+    pub(crate) fn is_subscribed(&self, key: &Key) -> bool {
+        self.session.subscribed.contains(key)
+    }
+
     /// Whether Envoy has accepted or refused all that it will ask for. Call it after [`Self::responses`].
     pub(crate) fn is_settled(&self) -> bool {
         let session = &self.session;
@@ -272,10 +291,6 @@ impl Delta {
     /// They count as refused until Envoy has taken them.
     pub(crate) fn retry_listeners(&mut self) {
         self.session.retries = true;
-    }
-
-    pub(crate) fn wanted(&self, key: &Key) -> Option<&Resource> {
-        self.wanted.get(key)
     }
 
     pub(crate) fn refusals(&self) -> &BTreeMap<Key, String> {

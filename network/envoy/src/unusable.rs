@@ -4,8 +4,8 @@
 
 use std::collections::BTreeMap;
 
-use crate::delta::Delta;
-use crate::resource::{Key, Kind, Resource};
+use crate::delta::{Delta, RefusedSecret};
+use crate::resource::{Key, Resource};
 
 #[derive(Default)]
 pub(crate) struct Unusable {
@@ -24,12 +24,12 @@ impl Unusable {
     /// Notes Envoy's refusals, and returns the keys of the resources that have new ones.
     pub(crate) fn learn(&mut self, delta: &mut Delta) -> Vec<Key> {
         let mut new = Vec::new();
-        for (key, why) in delta.refusals().iter().filter(|(key, _)| key.0 == Kind::Secret) {
-            let Some(resource) = delta.wanted(key).filter(|resource| self.reason(resource).is_none()) else { continue };
+        for RefusedSecret { key, version, why } in delta.take_refused_secrets() {
             let refusals = self.secrets.entry(key.clone()).or_default();
-            refusals.insert(0, Refusal { version: resource.version.clone(), why: why.trim().to_owned() });
+            refusals.retain(|known| known.version != version);
+            refusals.insert(0, Refusal { version, why: why.trim().to_owned() });
             refusals.truncate(2);
-            new.push(key.clone());
+            new.push(key);
         }
         for (table, routes) in delta.take_refused_routes() {
             self.routes.extend(routes.into_iter().map(|route| (route.key, route.why.trim().to_owned())));

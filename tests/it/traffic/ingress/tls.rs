@@ -82,6 +82,14 @@ pub(crate) fn of_one_namespace_harms_no_other(cluster: &Cluster) -> Result<()> {
     objects.push(of_other(shared("odd", "odd.example", "odd.example", "odd")));
     file.change(&objects)?;
     cluster.shows("statedb show alarms", "cannot use the Secret other/odd, which Envoy refuses")?;
+    // Envoy keeps the Secret while its chain drains, and does not refuse it a second time.
+    file.change(&objects[..objects.len() - 1])?;
+    wait_until("the Ingress is gone", SETTLE, || {
+        ensure!(!cluster.causeway("statedb show alarms")?.contains("other/odd"), "its alarm is still there");
+        Ok(())
+    })?;
+    file.change(&objects)?;
+    cluster.shows("statedb show alarms", "cannot use the Secret other/odd, which Envoy refuses")?;
     objects.push(of_other(shared("odd-too", "www.odd.example", "www.odd.example", "odd")));
     objects.push(of_other(shared("unfit-too", "www.unfit.example", "www.unfit.example", "unfit")));
     objects.push(shared("new", "new.example", "new.example", "good"));
