@@ -51,6 +51,8 @@ pub struct Config {
     pub gateway: gateway::Options,
     /// What to write back, if they come from an API server.
     pub kubernetes: Option<KubernetesOptions>,
+    /// The name of its machine.
+    pub host: String,
     /// The name of this operator in logs.
     pub identity: String,
 }
@@ -130,6 +132,7 @@ impl Config {
             defaults: args.defaults_of.unwrap_or(model::Defaults::NEWEST),
             gateway: args.gateway.with_defaults(args.defaults_of.unwrap_or_default()),
             kubernetes: args.api_server.is_enabled().then(|| args.kubernetes.clone()),
+            host: host.trim().to_owned(),
             identity: format!("{}-{}", host.trim(), std::process::id()),
         })
     }

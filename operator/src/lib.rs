@@ -35,6 +35,7 @@ mod namespaces;
 mod node_gc;
 mod node_keys;
 mod pod_ranges;
+mod private_by_default;
 mod process;
 mod remote_clusters;
 mod service_addresses;

@@ -10,7 +10,7 @@ use kvstore::Backend;
 use model::ClusterId;
 use prometheus::{IntGauge, Registry};
 use reflector::{ClusterStore, Freshness, Metrics, Reports};
-use runtime::{AdminPages, Process};
+use runtime::{AdminPages, Process, Tasks};
 use statedb::Database;
 use tokio::sync::watch;
 use wire::cluster_config::ClusterConfig;
@@ -19,8 +19,8 @@ use crate::database::Tables;
 use crate::duties::Duties;
 use crate::leader::Election;
 use crate::{
-    Args, Config, cluster_config, cluster_options, kubernetes, namespaces, pod_ranges, remote_clusters,
-    service_imports, services, snapshots, unreachable_nodes,
+    Args, Config, cluster_config, cluster_options, kubernetes, namespaces, pod_ranges, private_by_default,
+    remote_clusters, service_imports, services, snapshots, unreachable_nodes,
 };
 
 /// Runs the process until a signal arrives or a task dies.
@@ -80,8 +80,8 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     }
 
     // What other clusters read.
-    let namespaces =
-        namespaces::Inputs { namespaces: tables.namespaces.read.clone(), global_by_default: config.global_by_default };
+    let global_by_default = agree_on_namespaces(tasks, &config, &cluster, &tables);
+    let namespaces = namespaces::Inputs { namespaces: tables.namespaces.read.clone(), global_by_default };
     if let Some(remotes) = config.remotes.clone() {
         let reads = Reads::Operator { exports: config.service_exports, backends: config.kubernetes.is_some() };
         remote_clusters::start(tasks, remotes, reads, &cluster, &database, &tables);
@@ -138,6 +138,29 @@ pub fn start(process: &Process, store: Arc<dyn Backend>, config: Config) -> Data
     let stop = tasks.stopping().cancelled_owned();
     tasks.spawn_draining("leader", election.run(stop, move || duties.clone().run()));
     database
+}
+
+/// Whether namespaces are global by default. On Kubernetes all operators have the same options.
+fn agree_on_namespaces(
+    tasks: &Tasks,
+    config: &Config,
+    cluster: &ClusterStore,
+    tables: &Tables,
+) -> watch::Receiver<Option<bool>> {
+    if config.kubernetes.is_some() {
+        return watch::channel(Some(config.global_by_default)).1;
+    }
+    let (global_by_default, agreed) = watch::channel(None);
+    let inputs = private_by_default::Inputs {
+        store: Arc::clone(&cluster.backend),
+        cluster: config.own.name.clone(),
+        host: config.host.clone(),
+        is_global: config.global_by_default,
+        global_by_default,
+        alarms: tables.alarms.write.clone(),
+    };
+    tasks.spawn("private-by-default", private_by_default::keep(inputs));
+    agreed
 }
 
 /// The configuration that other clusters read.

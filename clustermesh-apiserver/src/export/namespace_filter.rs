@@ -11,6 +11,9 @@ use tables::{Alarm, Export};
 use wire::Source;
 
 const ALARM: &str = "source/global-namespaces";
+const OVERRULED: &str = "source/default-global-namespace";
+const IS_OVERRULED: &str = "namespaces without an annotation ARE exported, because the operator decides that: give it \
+                            --clustermesh-default-global-namespace=false, too";
 
 pub(super) struct Filter {
     pub(super) store: Arc<Client>,
@@ -29,6 +32,7 @@ impl Filter {
     pub(super) async fn run(self) {
         let Self { store, cluster, mut global, copies, exports, initializer, alarms } = self;
         let mut following = Following::key(store, wire::own::global_namespaces_key(&cluster));
+        let asks_for_privacy = !global.by_default;
         let mut initializer = Some(initializer);
         let mut is_listed = false;
         while !is_listed {
@@ -38,6 +42,11 @@ impl Filter {
         }
         let mut changes = copies.changes();
         loop {
+            if asks_for_privacy && global.by_default {
+                alarms.upsert(Alarm::new(OVERRULED, IS_OVERRULED));
+            } else {
+                alarms.delete(&OVERRULED.into());
+            }
             let (changed, all) = changes.drain_with_snapshot();
             exports.write(|txn| {
                 for change in changed {

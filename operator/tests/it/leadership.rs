@@ -94,3 +94,26 @@ async fn without_a_cluster_id_nobody_can_read_us() {
     assert!(bench.get(CONFIG).await.is_none() && bench.get(SERVICE).await.is_none());
     one.stop().await;
 }
+
+#[tokio::test(start_paused = true)]
+async fn namespaces_stay_private_by_default_whichever_server_leads() {
+    const GLOBAL: &str = "causeway/v1/east/global-namespaces";
+    let bench = Bench::new(Arc::new(Fake::new())).await;
+    let exports_services = async || bench.get(SERVICE).await.is_some();
+    let leader = bench.operator("one", 2);
+    bench.until("it exports", exports_services).await;
+    let private = bench.operator_with("two", 2, |config| config.global_by_default = false);
+    bench.holds(GLOBAL, "only").await;
+    bench.until("the Service is withdrawn", async || !exports_services().await).await;
+
+    private.stop().await;
+    leader.stop().await;
+    bench.store.delete(GLOBAL.into()).await.unwrap();
+    let leader = bench.operator("one", 2);
+    bench.holds(GLOBAL, "only").await;
+    assert!(leader.tables.text("alarms").unwrap().contains("the operator of two has"));
+
+    let _changed = bench.operator("two", 2);
+    bench.holds(GLOBAL, "all-but").await;
+    bench.until("it exports again", exports_services).await;
+}

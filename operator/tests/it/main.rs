@@ -80,8 +80,12 @@ impl Bench {
     }
 
     fn operator(&self, name: &str, id: u32) -> Operator {
+        self.operator_with(name, id, |_| {})
+    }
+
+    fn operator_with(&self, name: &str, id: u32, change: impl FnOnce(&mut Config)) -> Operator {
         let process = Process::default();
-        let config = Config {
+        let mut config = Config {
             policy: Default::default(),
             defaults: model::Defaults::NEWEST,
             gateway: Default::default(),
@@ -106,8 +110,10 @@ impl Bench {
             snapshots: None,
             objects: k8s::Manifests { directory: Some(self.folder.path().to_owned()), copies: None }.into(),
             kubernetes: None,
+            host: name.to_owned(),
             identity: name.to_owned(),
         };
+        change(&mut config);
         let tables = start(&process, self.store.clone(), config);
         let Process { tasks, readiness, .. } = process;
         Operator { tasks, tables, readiness }

@@ -221,6 +221,11 @@ pub fn global_namespaces_key(cluster: &ClusterName) -> String {
     format!("{}global-namespaces", prefix(cluster))
 }
 
+/// Below it, each server whose operator exports only annotated namespaces has an empty key with its host name. No lease.
+pub fn private_by_default_prefix(cluster: &ClusterName) -> String {
+    format!("{}private-by-default/", prefix(cluster))
+}
+
 /// The answer that an access has ended.
 pub const MESH_REVOKED: &str = "revoked";
 
