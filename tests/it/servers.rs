@@ -106,6 +106,8 @@ fn a_new_token_holds_on_every_server(hosts: &Hosts) -> Result<()> {
 
 fn a_server_leaves_and_returns(hosts: &Hosts) -> Result<()> {
     let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    let refusal = a1.fails("causeway token --revoke a3")?;
+    ensure!(refusal.contains("a3 is a server, and has the key of root"), "{refusal}");
     a3.run("causeway leave")?;
     has_voters(a1, &["a1", "a2"])?;
     let token = a1.run("causeway token --server")?;

@@ -49,11 +49,11 @@ pub(crate) fn user(node: &NodeName) -> String {
 }
 
 /// Revokes a host's access to the store. Its open watches end, and no host can join by its name again. Works only on
-/// the first host.
+/// a server.
 ///
 /// # Errors
 ///
-/// When the host is this one, or not in the cluster. Also when the store does not answer; the join server then retries.
+/// When the host is a server, or not in the cluster. Also when the store does not answer; the join server then retries.
 pub async fn revoke(layout: &Layout, own: &NodeName, host: &NodeName) -> Result<()> {
     crate::current(layout)?;
     ensure!(
@@ -65,6 +65,9 @@ pub async fn revoke(layout: &Layout, own: &NodeName, host: &NodeName) -> Result<
     let accounts = Accounts::open(&layout.pki(), config).await?;
     let accounts =
         accounts.context("this cluster was created without users in its store, so no host can be removed")?;
+    if crate::may_have_other_servers(layout) {
+        crate::servers::refuse_member(layout, host).await?;
+    }
     Hosts::change(&layout.pki(), |hosts| hosts.revoke(host))?;
     accounts.sync().await
 }

@@ -18,7 +18,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{OF_NAMED_MEMBERS, Purpose};
-use etcd_client::{Client, GetOptions, MemberAddOptions};
+use etcd_client::{Client, GetOptions, MemberAddOptions, MemberListResponse};
 use kvstore::EtcdConfig;
 use model::NodeName;
 use netlink::Netlink;
@@ -156,10 +156,25 @@ pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -
 ///
 /// When the store does not answer.
 pub async fn count_members(layout: &Layout) -> Result<(usize, usize)> {
-    let listing = async { anyhow::Ok(kvstore::etcd_client(&root_config(layout)?).await?.member_list().await?) };
-    let list = tokio::time::timeout(STORE_TIMEOUT, listing).await.context("the store does not answer")??;
+    let list = members(layout).await?;
     let learners = list.members().iter().filter(|member| member.is_learner()).count();
     Ok((list.members().len() - learners, learners))
+}
+
+/// Fails if a host runs a member of the store, and so has the key of root.
+pub(crate) async fn refuse_member(layout: &Layout, host: &NodeName) -> Result<()> {
+    let list = members(layout).await?;
+    let Some(member) = list.members().iter().find(|member| member.name() == host.as_str()) else { return Ok(()) };
+    bail!(
+        "{host} is a server, and has the key of root, which cannot be revoked: run `causeway leave` there. If it is gone, run \
+         `causeway kvstore member remove {:x}` here, and wipe its disk",
+        member.id()
+    )
+}
+
+async fn members(layout: &Layout) -> Result<MemberListResponse> {
+    let listing = async { anyhow::Ok(kvstore::etcd_client(&root_config(layout)?).await?.member_list().await?) };
+    tokio::time::timeout(STORE_TIMEOUT, listing).await.context("the store does not answer")?
 }
 
 /// Whether this host was prepared for further servers, or is one.

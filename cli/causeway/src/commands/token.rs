@@ -8,6 +8,12 @@ use model::NodeName;
 
 use super::host::{self, Host};
 
+const AFTER_REVOKING: &str = "\
+Whoever has the token can still join by another name: `causeway token --renew` ends that.
+In a mesh it can still read the other clusters: run `causeway clustermesh disconnect` in those, and connect again.
+";
+const OF_FORMER_SERVERS: &str = "If it has ever been a server, it STILL has the key of root and full access: run `causeway leave` there, or wipe its disk.\n";
+
 /// Print the token that other hosts need to join this cluster; run it on a server
 #[derive(clap::Args)]
 pub(crate) struct Args {
@@ -28,8 +34,10 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     let layout = args.host.layout();
     if let Some(host) = &args.revoke {
         bootstrap::revoke(&layout, &host::node_name(&layout)?, host).await?;
-        let text = "Whoever has the token can still join by another name: `causeway token --renew` ends that.\n";
-        print(&format!("Host {host} can no longer use the store. {text}"))?;
+        print(&format!("The store refuses the certificate of {host}.\n{AFTER_REVOKING}"))?;
+        if bootstrap::may_have_other_servers(&layout) {
+            print(OF_FORMER_SERVERS)?;
+        }
         return Ok(ExitCode::SUCCESS);
     }
     let token = match (args.server, args.renew) {
