@@ -3,13 +3,14 @@
 use anyhow::{Result, bail, ensure};
 use bootstrap::Layout;
 use certificates::Purpose;
+use cli_support::client::Socket;
 use cli_support::output::print;
-use model::ClusterName;
+use model::{ClusterName, ClusterOptions};
 use peering::Pki;
 
 use super::access_file::AccessFile;
 use super::api_server;
-use super::host::{first_host, member};
+use super::host::{cluster_options, first_host, member};
 use super::revocation::{self, Revocation};
 
 #[derive(clap::Args)]
@@ -21,8 +22,16 @@ pub(super) struct Args {
     revoke: bool,
 }
 
-pub(super) async fn run(layout: &Layout, args: &Args) -> Result<()> {
-    if args.revoke { revoke(layout, &args.cluster).await } else { admit(layout, &args.cluster) }
+pub(super) async fn run(layout: &Layout, socket: &Socket, args: &Args) -> Result<()> {
+    if args.revoke {
+        return revoke(layout, &args.cluster).await;
+    }
+    let options = cluster_options(layout, socket, &first_host(layout)?.own.name).await;
+    admit(layout, &args.cluster, options.as_ref().ok())?;
+    if let Err(error) = options {
+        eprintln!("warning: `connect` will not compare tunnels and encryption: {error:#}");
+    }
+    Ok(())
 }
 
 async fn revoke(layout: &Layout, cluster: &ClusterName) -> Result<()> {
@@ -36,12 +45,12 @@ async fn revoke(layout: &Layout, cluster: &ClusterName) -> Result<()> {
     Ok(())
 }
 
-fn admit(layout: &Layout, cluster: &ClusterName) -> Result<()> {
+fn admit(layout: &Layout, cluster: &ClusterName, options: Option<&ClusterOptions>) -> Result<()> {
     let own = first_host(layout)?.own;
     let is_enabled = api_server::urls(layout)?.is_some();
     ensure!(is_enabled, "cluster {} has no API server yet: run `causeway clustermesh enable`", own.name);
     ensure!(*cluster != own.name, "{cluster} is this host's own cluster: give the name of the other one");
-    let file = grant(layout, cluster)?;
+    let file = AccessFile { options: options.map(ToString::to_string), ..grant(layout, cluster)? };
     eprintln!("warning: this text is a secret: whoever has it can read cluster {}", own.name);
     print(&file.text())
 }
@@ -58,6 +67,7 @@ fn grant(layout: &Layout, cluster: &ClusterName) -> Result<AccessFile> {
         cluster_name: own.name.to_string(),
         cluster_id: own.id.get(),
         max_connected_clusters: own.layout.max_clusters(),
+        options: None,
         reader: cluster.to_string(),
         endpoints: api_server::urls(layout)?.unwrap_or_default(),
         authority,
@@ -79,13 +89,13 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let layout = api_server::tests::first_host(&folder);
         let refused = |cluster: &str, part: &str| {
-            let error = admit(&layout, &cluster.parse().unwrap()).unwrap_err().to_string();
+            let error = admit(&layout, &cluster.parse().unwrap(), None).unwrap_err().to_string();
             assert!(error.contains(part), "{error}");
         };
         refused("beta", "run `causeway clustermesh enable`");
         api_server::tests::enabled(&layout, "alpha", "192.0.2.1".parse().unwrap()).unwrap();
         refused("alpha", "this host's own cluster");
-        admit(&layout, &"beta".parse().unwrap()).unwrap();
+        admit(&layout, &"beta".parse().unwrap(), None).unwrap();
         let users = bootstrap::files::read(&Pki::of(&layout).users).unwrap().unwrap();
         assert!(users.contains("name: remote-beta\n"), "{users}");
     }

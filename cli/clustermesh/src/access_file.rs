@@ -21,6 +21,8 @@ pub(super) struct AccessFile {
     pub(super) cluster_name: String,
     pub(super) cluster_id: u32,
     pub(super) max_connected_clusters: u32,
+    /// The text of its [`model::ClusterOptions`]. 0.3.0 did not tell them.
+    pub(super) options: Option<String>,
     /// The cluster for which the file was made.
     pub(super) reader: String,
     pub(super) endpoints: Vec<String>,
@@ -51,11 +53,13 @@ impl AccessFile {
     pub(super) fn text(&self) -> String {
         let block = |pem: &str| pem.lines().map(|line| format!("  {line}\n")).collect::<String>();
         let endpoints: String = self.endpoints.iter().map(|endpoint| format!("- \"{endpoint}\"\n")).collect();
+        let options = self.options.as_ref().map(|text| format!("options: {}\n", serde_json::json!(text)));
         format!(
             "# Lets cluster {reader} read cluster {name}. It holds a private key: give it to nobody else.\n\
              # On any host of {reader}: causeway clustermesh connect FILE\n\
              cluster-name: \"{name}\"\ncluster-id: {id}\nmax-connected-clusters: {max}\nreader: \"{reader}\"\n\
-             endpoints:\n{endpoints}authority: |\n{authority}certificate: |\n{certificate}key: |\n{key}",
+             {options}endpoints:\n{endpoints}authority: |\n{authority}certificate: |\n{certificate}key: |\n{key}",
+            options = options.unwrap_or_default(),
             reader = self.reader,
             name = self.cluster_name,
             id = self.cluster_id,

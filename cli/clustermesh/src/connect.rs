@@ -10,7 +10,7 @@ use std::io::{self, Read};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context, Result, anyhow};
+use anyhow::{Context, Result, anyhow, bail};
 use api::ClusterMesh;
 use bootstrap::Layout;
 use cli_support::client::Socket;
@@ -18,12 +18,12 @@ use cli_support::output::{print, visible};
 use cli_support::timeout;
 use clustermesh::SharedRemote;
 use kvstore::{Backend, Etcd};
-use model::{ClusterId, ClusterName};
+use model::{ClusterId, ClusterName, ClusterOptions};
 use tokio::time::timeout as within;
 
 pub(super) use self::connection_test::test_connection;
 use super::access_file::{AccessFile, MAX_BYTES, Remote};
-use super::host::member;
+use super::host::{cluster_options, member};
 use super::kubernetes;
 use super::status::{ask, wait};
 
@@ -61,6 +61,10 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, path: &Path, args: &Ar
         }
     };
     let remote = file.check(&own, &connected, SystemTime::now()).with_context(unusable)?;
+    if let Some(theirs) = file.options.as_ref().filter(|_| !args.no_check) {
+        let ours = cluster_options(layout, socket, &own.name).await?;
+        compare_options((&own.name, &ours), (&remote.name, &theirs.parse().with_context(unusable)?))?;
+    }
     let shared = SharedRemote {
         endpoints: file.endpoints,
         authority: file.authority,
@@ -81,6 +85,20 @@ pub(super) async fn run(layout: &Layout, socket: &Socket, path: &Path, args: &Ar
         remote = remote.name,
         own = own.name
     ))
+}
+
+fn compare_options(
+    (own, ours): (&ClusterName, &ClusterOptions),
+    (other, theirs): (&ClusterName, &ClusterOptions),
+) -> Result<()> {
+    let Some(conflict) = ours.conflict(theirs, [own, other]) else { return Ok(()) };
+    bail!(
+        "nothing was changed: {own} uses {}, but {other} uses {}: {}. If {other} has changed since it printed this file, \
+         have it print a new one",
+        conflict.ours,
+        conflict.theirs,
+        conflict.advice()
+    )
 }
 
 /// Tells all hosts how to read another cluster.

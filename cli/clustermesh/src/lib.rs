@@ -105,7 +105,7 @@ pub async fn run(Args { view, kubernetes: place, command }: Args) -> Result<Exit
         Command::Invite(args) => meet::invite(&layout, socket, &args).await?,
         Command::Join(args) => meet::join(&layout, socket, &args).await?,
         Command::Accept(args) => meet::accept(&layout, socket, &args).await?,
-        Command::Access(args) => access::run(&layout, &args).await?,
+        Command::Access(args) => access::run(&layout, socket, &args).await?,
         Command::InspectPolicyDefaultLocalCluster(args) => inspect::run(view.output, &place, &args).await?,
         Command::Troubleshoot(args) => return troubleshoot::run(view.output, &place, &args).await,
     }

@@ -150,10 +150,7 @@ async fn this_host(layout: &Layout, socket: &Socket) -> Result<Host> {
     let range = |name: &str| options.get(name).map_or("auto", String::as_str);
     facts.services =
         operator::ServiceRanges::parse(range("ipv4-service-range"), range("ipv6-service-range"))?.prefixes().into();
-    let agent = socket.get(paths::OPTIONS).await.context("ask the agent for its options")?;
-    let store = connect::own_store(layout)?;
-    let shared = tokio::time::timeout(connect::ANSWERS, bootstrap::cluster_options(&store, &facts.own.name, &agent));
-    facts.options = Some(shared.await.context("this cluster's store does not answer")??);
+    facts.options = Some(super::host::cluster_options(layout, socket, &facts.own.name).await?);
     let nodes: Vec<api::Node> = socket.get(paths::NODES).await.context("ask which nodes this cluster has")?;
     facts::add_nodes(&mut facts, &nodes);
     let connected = facts::connected(&facts.own, &status::ask(socket).await?, &nodes);

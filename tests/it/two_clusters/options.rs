@@ -37,6 +37,9 @@ pub(super) fn what_nodes_must_share_is_passed_on_and_compared(hosts: &Hosts) -> 
     a1.run("causeway clustermesh invite --to beta >/mnt/unlike")?;
     let refusal = b1.fails("causeway clustermesh join /mnt/unlike")?;
     ensure!(refusal.contains("beta uses no encryption, but alpha uses WireGuard"), "{refusal}");
+    a1.run("causeway clustermesh access beta >/mnt/unlike")?;
+    let refusal = b1.fails("causeway clustermesh connect /mnt/unlike")?;
+    ensure!(refusal.contains("beta uses no encryption, but alpha uses WireGuard"), "{refusal}");
 
     a2.run("causeway leave --force")?;
     // Regression: the join server went on with what the file had said at its start.

@@ -19,6 +19,7 @@ fn good() -> AccessFile {
         cluster_name: "alpha".to_owned(),
         cluster_id: 1,
         max_connected_clusters: 255,
+        options: None,
         reader: "beta".to_owned(),
         endpoints: vec!["https://192.0.2.1:12479".to_owned(), "https://[2001:db8::1]:12479".to_owned()],
         authority: authority.certificate().to_owned(),

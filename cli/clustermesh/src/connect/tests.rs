@@ -11,6 +11,7 @@ fn access(endpoint: &str) -> AccessFile {
         cluster_name: "alpha".to_owned(),
         cluster_id: 1,
         max_connected_clusters: 255,
+        options: None,
         reader: "beta".to_owned(),
         endpoints: vec![endpoint.to_owned()],
         authority: authority.certificate().to_owned(),
