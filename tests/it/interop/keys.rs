@@ -1,12 +1,24 @@
-//! Our list of Cilium's annotations, labels and fields of policies is complete.
+//! Our list of Cilium's annotations, labels and fields is complete.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::path::Path;
 use std::process::Command;
 
 use serde_json::Value;
 
 const LIST: &str = include_str!("../../../state/k8s/src/objects/cilium_keys.txt");
 const DEFINITIONS: [&str; 2] = ["ciliumnetworkpolicies", "ciliumclusterwidenetworkpolicies"];
+/// Cilium's copies of Kubernetes' types have only the fields that it reads.
+const TYPES: [&str; 8] = [
+    "ServiceSpec",
+    "ServicePort",
+    "LoadBalancerIngress",
+    "PodSpec",
+    "Container",
+    "ContainerPort",
+    "NodeSpec",
+    "NodeStatus",
+];
 
 #[test]
 fn each_key_of_cilium_has_a_class() {
@@ -16,11 +28,23 @@ fn each_key_of_cilium_has_a_class() {
         return println!("SKIP keys: it needs Go");
     };
     let module: Value = serde_json::from_slice(&found.stdout).unwrap();
-    let read = |path: &str| std::fs::read_to_string(format!("{}/pkg/{path}", module["Dir"].as_str().unwrap())).unwrap();
+    let root = Path::new(module["Dir"].as_str().unwrap());
+    let read = |path: &str| std::fs::read_to_string(root.join("pkg").join(path)).unwrap();
 
     let is_whole = |key: &String| (key.contains('/') || key.starts_with("io.cilium.")) && !key.ends_with('.');
-    let mut theirs: BTreeSet<String> = keys(&read("annotation/k8s.go")).filter(is_whole).collect();
+    let annotations = read("annotation/k8s.go");
+    let mut theirs: BTreeSet<String> = keys(&annotations).filter(is_whole).collect();
     theirs.extend(keys(&read("datapath/linux/bandwidth/bandwidth.go")).filter(|key| key.contains("cilium.io/")));
+    for source in ["pkg", "operator"].iter().flat_map(|folder| sources(&root.join(folder))) {
+        if source.contains("Prefix + \"") && source.contains("cilium/pkg/annotation\"") {
+            let beside_prefixes = format!("{annotations}{}", source.replace("annotation.", ""));
+            theirs.extend(keys(&beside_prefixes).filter(|key| key.contains("cilium") && is_whole(key)));
+        }
+        let read_labels = source.split(".Labels[\"").skip(1).filter_map(|rest| rest.split('"').next());
+        theirs.extend(read_labels.filter(|label| label.contains("cilium")).map(|label| format!("label:{label}")));
+    }
+    let types = read("k8s/slim/k8s/api/core/v1/types.go");
+    theirs.extend(TYPES.iter().flat_map(|name| fields_of(&types, name).map(move |it| format!("core:{name}.{it}"))));
     let labels = keys(&read("k8s/apis/cilium.io/const.go")).filter(|key| key != "io.cilium.k8s" && !key.ends_with('.'));
     theirs.extend(labels.map(|label| format!("label:{label}")));
     for name in DEFINITIONS {
@@ -40,6 +64,23 @@ fn each_key_of_cilium_has_a_class() {
         ours.insert(words[0].to_owned());
     }
     assert_eq!(Vec::from_iter(ours.symmetric_difference(&theirs)), [""; 0]);
+}
+
+/// The texts of the files of Go below a folder, except for tests.
+fn sources(path: &Path) -> Vec<String> {
+    let name = path.to_string_lossy();
+    match std::fs::read_dir(path) {
+        Ok(entries) => entries.flat_map(|entry| sources(&entry.unwrap().path())).collect(),
+        Err(_) if name.ends_with(".go") && !name.ends_with("_test.go") => vec![std::fs::read_to_string(path).unwrap()],
+        Err(_) => Vec::new(),
+    }
+}
+
+/// The names in JSON of a type's fields.
+fn fields_of<'a>(source: &'a str, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
+    let (_, rest) = source.split_once(&format!("\ntype {name} struct")).unwrap();
+    let (body, _) = rest.split_once("\n}").unwrap();
+    body.split("json:\"").skip(1).filter_map(|tag| tag.split([',', '"']).next())
 }
 
 /// The values of the constants `NAME = "TEXT"` and `NAME = EARLIER + "TEXT"`.

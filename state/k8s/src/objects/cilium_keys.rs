@@ -13,13 +13,37 @@ static MISSING: LazyLock<Vec<(&str, &str)>> = LazyLock::new(|| {
 });
 
 pub(super) fn missing(object: &Value) -> impl Iterator<Item = Remark> {
-    let path_of = |key: &str| match key.strip_prefix("field:spec.") {
-        Some(field) => object["spec"].get(field).filter(|_| is_of_cilium(object)).map(|_| format!("spec.{field}")),
-        None => object["metadata"]["annotations"].get(key).map(|_| format!("metadata.annotations[{key:?}]")),
-    };
     MISSING.iter().filter_map(move |(key, instead)| {
-        Some(Remark { path: path_of(key)?, rule: format!("Causeway lacks this, so {instead}"), degrades: false })
+        let path = place_of(key, object)?;
+        Some(Remark { path, rule: format!("Causeway lacks this, so {instead}"), degrades: false })
     })
+}
+
+/// Where the object first has a key of the list.
+fn place_of(key: &str, object: &Value) -> Option<String> {
+    let in_metadata =
+        |part: &str, key: &str| object["metadata"][part].get(key).map(|_| format!("metadata.{part}[{key:?}]"));
+    match key.split_once(':') {
+        None => in_metadata("annotations", key),
+        Some(("label", label)) => in_metadata("labels", label),
+        Some(("field", field)) if is_of_cilium(object) => {
+            let field = field.strip_prefix("spec.")?;
+            let in_list = || items(&object["specs"]).position(|spec| spec.get(field).is_some());
+            let in_spec = object["spec"].get(field).map(|_| format!("spec.{field}"));
+            in_spec.or_else(|| Some(format!("specs[{}].{field}", in_list()?)))
+        }
+        // The kubelet tells the runtime only the host ports of `containers`.
+        Some(("core", "PodSpec.initContainers")) if object["spec"]["hostNetwork"] != true => {
+            let has_host_port = |it: &Value| items(&it["ports"]).any(|port| port["hostPort"].as_u64() > Some(0));
+            let position = items(&object["spec"]["initContainers"]).position(has_host_port)?;
+            Some(format!("spec.initContainers[{position}].ports"))
+        }
+        Some(_) => None,
+    }
+}
+
+fn items(list: &Value) -> impl Iterator<Item = &Value> {
+    list.as_array().into_iter().flatten()
 }
 
 fn is_of_cilium(object: &Value) -> bool {
@@ -28,6 +52,8 @@ fn is_of_cilium(object: &Value) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use serde_json::json;
+
     use crate::{ParseOptions, Verdict};
 
     #[test]
@@ -39,5 +65,22 @@ mod tests {
             panic!("the pod is refused");
         };
         assert!(matches!(&remarks[..], [only] if only.rule.ends_with("another MAC address")), "{remarks:?}");
+    }
+
+    #[test]
+    fn labels_and_fields_without_effect_are_found() {
+        for (object, path) in [
+            (
+                json!({"metadata": {"labels": {"io.cilium/mtls-enabled": "true"}}}),
+                r#"metadata.labels["io.cilium/mtls-enabled"]"#,
+            ),
+            (json!({"apiVersion": "cilium.io/v2", "specs": [{}, {"log": {"value": "a"}}]}), "specs[1].log"),
+            (
+                json!({"spec": {"initContainers": [{"ports": [{}]}, {"ports": [{"hostPort": 80}]}]}}),
+                "spec.initContainers[1].ports",
+            ),
+        ] {
+            assert_eq!(Vec::from_iter(super::missing(&object).map(|remark| remark.path)), [path]);
+        }
     }
 }
