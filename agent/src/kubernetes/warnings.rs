@@ -48,7 +48,7 @@ pub(crate) struct Lacks {
 pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, events: Writer<Write>) {
     // The keys of the alarms and Events that the last check found.
     let mut before: BTreeSet<(Arc<str>, Arc<str>)> = BTreeSet::new();
-    let mut config_events = BTreeSet::new();
+    let mut object_events = BTreeSet::new();
     loop {
         let host_services = lacks.host_services && !has_kube_proxy().await;
         let found = check(&tables, Lacks { host_services, ..lacks });
@@ -58,12 +58,12 @@ pub(super) async fn run(tables: Readers, lacks: Lacks, alarms: Writer<Alarm>, ev
             events.delete(event);
         }
         let written = events.reader().snapshot();
-        let of_configs = of_configs(&tables);
-        let paths = of_configs.iter().map(Row::key).collect();
-        std::mem::replace(&mut config_events, paths)
-            .difference(&config_events)
+        let of_objects = [of_configs(&tables), of_pods(&tables)].concat();
+        let paths = of_objects.iter().map(Row::key).collect();
+        std::mem::replace(&mut object_events, paths)
+            .difference(&object_events)
             .for_each(|path| drop(events.delete(path)));
-        of_configs
+        of_objects
             .into_iter()
             .filter(|event| written.get(&event.path).is_none())
             .for_each(|event| _ = events.upsert(event));
@@ -95,6 +95,20 @@ fn of_configs(tables: &Readers) -> Vec<Write> {
     objects.iter().filter_map(|row| row.config()).filter_map(event).collect()
 }
 
+/// The alarms about what the objects of this node's pods ask for, as Events. The operator does not read those.
+fn of_pods(tables: &Readers) -> Vec<Write> {
+    let (pods, alarms) = (tables.pods.snapshot(), tables.alarms.snapshot());
+    let event = |pod: &Pod| {
+        let alarm = alarms.get(&format!("k8s/Pod/{}/{}", pod.namespace, pod.name).into())?;
+        Some(warning(about(pod), "NoEffect", &alarm.message, runtime::wall()))
+    };
+    pods.iter().filter_map(|pod| event(pod)).collect()
+}
+
+fn about(Pod { namespace, name, details, .. }: &Pod) -> ObjectRef<'_> {
+    ObjectRef { api_version: "v1", kind: "Pod", namespace, name, uid: &details.object_uid }
+}
+
 /// Its health port tells, whether it runs in a pod or not.
 async fn has_kube_proxy() -> bool {
     let connect = tokio::net::TcpStream::connect((Ipv4Addr::LOCALHOST, KUBE_PROXY_HEALTH_PORT));
@@ -117,7 +131,7 @@ fn check(tables: &Readers, lacks: Lacks) -> Vec<(Alarm, Write)> {
     let endpoints = tables.endpoints.snapshot();
     for pod in tables.pods.snapshot().iter().filter(|pod| pod.details.is_on_pod_network) {
         let Pod { namespace, name, details, .. } = &**pod;
-        let about = ObjectRef { api_version: "v1", kind: "Pod", namespace, name, uid: &details.object_uid };
+        let about = about(pod);
         let name = format!("{namespace}/{name}");
         if endpoints.count("pod", name.as_str()) == 0 {
             warn(about, &name, UNMANAGED);

@@ -49,8 +49,10 @@ pub(super) fn create_namespace(mesh: &Mesh) -> Result<()> {
 
 pub(super) fn pod(node: usize, name: &str, app: &str) -> Value {
     let ports = if app == "exposed" { json!([{"containerPort": 80, "hostPort": 8888}]) } else { json!([]) };
+    let annotations =
+        if app == "exposed" { json!({"cni.cilium.io/mac-address": "02:00:00:00:00:01"}) } else { json!({}) };
     json!({
-        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": app}},
+        "apiVersion": "v1", "kind": "Pod", "metadata": {"name": name, "labels": {"app": app}, "annotations": annotations},
         "spec": {"nodeName": format!("east-{}", node + 1), "containers": [{"name": "main", "image": "none", "ports": ports}]},
     })
 }

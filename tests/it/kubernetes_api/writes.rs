@@ -37,6 +37,7 @@ pub(super) fn lost_and_unmanaged_pods_are_found(mesh: &mut Mesh) -> Result<()> {
     ensure!(!alarms.contains("Pod shop/web"), "{alarms}");
     has_event(mesh, "Pod", "delete the pod")?;
     has_event(mesh, "Pod", "hostPort has no effect")?;
+    has_event(mesh, "Pod", "the pod gets another MAC address")?;
     has_event(mesh, "Node", "does not masquerade")?;
     shows("need kube-proxy", || causeway(mesh, 0, "statedb show alarms"))?;
     let beside_kube_proxy = shows("does not masquerade", || causeway(mesh, 1, "statedb show alarms"))?;
