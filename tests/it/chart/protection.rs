@@ -43,7 +43,8 @@ fn protection_that_would_be_missing_fails_the_rendering_unless_it_is_waived() {
 #[test]
 fn values_for_a_clouds_addresses_fail_a_new_installation() {
     with_helm(|| {
-        for value in ["eni.enabled=true", "azure.enabled=true", "gke.enabled=true", "cni.chainingMode=aws-cni"] {
+        let of_clouds = ["eni.enabled=true", "azure.enabled=true", "gke.enabled=true", "extraConfig.ipam=eni"];
+        for value in of_clouds.into_iter().chain(["cni.chainingMode=aws-cni", "cni.chainingTarget=aws-cni"]) {
             let name = value.split_once('=').unwrap().0;
             let new = format!("defaultsOf=0.4.0,{value}");
             let error = Objects::try_of(&["--set", &new]).err().unwrap().to_string();

@@ -37,11 +37,15 @@ enableLBIPAM: {loses: "address pools serve Services all the same; set defaultLBS
 operator.enabled: {loses: the operator is installed all the same, usual: [true]}
 agent: {loses: the agents are installed all the same, usual: [true]}
 rbac.create: {loses: roles and service accounts are created all the same, usual: [true]}
-cni.chainingMode: {loses: "Causeway is the first plugin, and connects the pods itself", usual: [none, portmap], protects: true, since: 0.4.0}
+cni.chainingMode: &chained {loses: "Causeway is the first plugin, and connects the pods itself", usual: [none, portmap], protects: true, since: 0.4.0}
+cni.chainingTarget: {<<: *chained, usual: [false]}
+extraConfig.cni-chaining-mode: *chained
+extraConfig.cni-chaining-target: {<<: *chained, usual: [false]}
 eni.enabled: &cloud {loses: "pods get addresses of Causeway's pool, which the cloud neither routes nor guards", protects: true, since: 0.4.0}
 azure.enabled: *cloud
 gke.enabled: *cloud
 alibabacloud.enabled: *cloud
+extraConfig.ipam: {<<: *cloud, usual: [cluster-pool, kubernetes, multi-pool, static]}
 nodeIPAM.enabled: {loses: Services do not get the addresses of their nodes}
 clustermesh.apiserver.kvstoremesh.kvstoreMode: {loses: other clusters are mirrored into this cluster's store, usual: [internal, external]}
 tls.caBundle.key: {loses: the key ca.crt of the bundle is read, usual: [ca.crt]}
