@@ -4,7 +4,7 @@
 //! client with a connected socket does not take that.
 
 use crate::{
-    clock,
+    clock, encryption,
     family_maps::FamilyMaps,
     fault::Fault,
     globals::CT_ANY,
@@ -17,7 +17,13 @@ use crate::{
 use aya_ebpf::bindings::BPF_ANY;
 use ebpf_abi::CtScope;
 
-/// For a packet from the tunnel to an address of the node.
+/// Whether a device other than the tunnel needs this. Routes into WireGuard have the router's address on a node without one of IPv6.
+#[inline(always)]
+pub fn is_needed_at<F: FamilyMaps>(skb: Skb) -> bool {
+    F::V6 && encryption::routes_into_wireguard() && encryption::is_at_wireguard(skb)
+}
+
+/// For a packet from another node, which may be for an address of this one.
 #[inline(always)]
 pub fn note<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>) {
     if packet.proto == UDP {

@@ -18,7 +18,7 @@ use crate::{
     family::{ETH, Family, V4, V6},
     family_maps::FamilyMaps,
     fault::{Fault, fault},
-    globals::{ENCRYPTS, IPSEC, WIREGUARD},
+    globals::{ENCRYPTS, IPSEC, NATIVE_ROUTING, WIREGUARD},
     maps::{CONFIG, ENCRYPTED_RANGES},
     nat,
     packet::Packet,
@@ -59,6 +59,12 @@ macro_rules! global {
 #[inline(always)]
 pub fn is_on() -> bool {
     ENCRYPTS.load() != 0
+}
+
+/// Whether pods' packets go into WireGuard without the tunnel.
+#[inline(always)]
+pub fn routes_into_wireguard() -> bool {
+    NATIVE_ROUTING.load() != 0 && WIREGUARD.load() != 0
 }
 
 /// For a packet that arrives at one of the node's devices. `Some` is its action.

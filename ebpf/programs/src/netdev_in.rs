@@ -2,7 +2,7 @@
 //! Everything else is the host's business.
 
 use crate::{
-    announce, bridge,
+    announce, asked_address, bridge,
     drop_packet::drop_packet,
     dsr, encryption, envoy_config,
     event::TraceContext,
@@ -107,5 +107,8 @@ fn walk<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, F
     }
     envoy_config::enter(skb, packet, host_firewall::BY_ADDRESS, may_translate)?;
     host_firewall::ingress(skb, packet, host_firewall::BY_ADDRESS)?;
+    if asked_address::is_needed_at::<F>(skb) {
+        asked_address::note(skb, packet);
+    }
     Ok(if may_translate { bridge::pass(skb, packet) } else { ACT_NEXT })
 }

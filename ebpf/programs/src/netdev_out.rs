@@ -2,14 +2,15 @@
 //! replies would not find their way back get the device's.
 
 use crate::{
-    bandwidth, ct, egress, encap, encryption,
+    asked_address, bandwidth, ct, egress, encap,
+    encryption::{self, routes_into_wireguard},
     endpoint::Row,
     envoy_config,
     event::TraceContext,
     family::Family,
     fault::{Fault, fault},
     from_host,
-    globals::{EGRESS_GATEWAY, HOST_FIREWALL, MASQUERADES_TO_NODES, NATIVE_ROUTING, WIREGUARD},
+    globals::{EGRESS_GATEWAY, HOST_FIREWALL, MASQUERADES_TO_NODES, NATIVE_ROUTING},
     hook::{hook, next},
     host_firewall, host_services, ipcache,
     maps::NO_MASQUERADE,
@@ -76,6 +77,9 @@ fn takes_tunnel<F: Parse>(skb: Skb) -> bool {
 fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i32, Fault> {
     let Some(packet) = parse::at_uplink::<F>(skb, ATTACHED)? else { return Ok(ACT_NEXT) };
     trace.dst_identity = F::world();
+    if asked_address::is_needed_at::<F>(skb) {
+        asked_address::restore(skb, packet)?;
+    }
     envoy_config::leave(skb, packet)?;
     host_firewall::egress(skb, packet)?;
     if !nat::applies(packet) {
@@ -90,7 +94,11 @@ fn translate<F: Parse + Rewrite>(skb: Skb, trace: &mut TraceContext) -> Result<i
     if EGRESS_GATEWAY.load() != 0 && proxy::is_sender(skb) && !proxy::answers(skb) && is_diverted(skb, packet)? {
         return into_tunnel(skb);
     }
-    if !nat::knows(skb, packet, CtScope::OUT) || has_lost_gateway(skb, packet) {
+    let is_known = nat::knows(skb, packet, CtScope::OUT);
+    if is_known && routes_into_wireguard() && began_too_early(skb, packet) {
+        return Ok(ACT_NEXT);
+    }
+    if !is_known || has_lost_gateway(skb, packet) {
         if let Some(service) = host_services::find(skb, packet) {
             return host_services::begin(skb, packet, &service);
         }
@@ -154,10 +162,16 @@ fn as_gateway<F: Parse + Rewrite>(skb: Skb, packet: &mut Packet<F>) -> Result<i3
     }
 }
 
+/// Whether a pod's flow was masqueraded only because its node was not known. The answers would go from node to node, in the clear.
+#[inline(never)]
+fn began_too_early<F: Parse>(skb: Skb, packet: &mut Packet<F>) -> bool {
+    encryption::is_at_wireguard(skb) && own_flow(packet).is_some_and(|flow| flow.flags & CtFlags::WHILE_ENCRYPTING != 0)
+}
+
 /// With native routing, the peer's WireGuard accepts no address from outside, so a gateway's replies would pass beside it.
 #[inline(always)]
 fn returns_through_tunnel() -> bool {
-    EGRESS_GATEWAY.load() != 0 && NATIVE_ROUTING.load() != 0 && WIREGUARD.load() != 0
+    EGRESS_GATEWAY.load() != 0 && routes_into_wireguard()
 }
 
 /// Returns whether the packet answers a flow of another node's pod that has left here, and has its tunnel key.
