@@ -51,10 +51,12 @@ pub(crate) fn has_family(own: &Node, is_ipv6: bool) -> bool {
 }
 
 /// What to publish after `before`. A new address is later than any other node has it, whatever the clocks say.
+/// Those that are closed go before other new ones, because pods do not reach them while no record has them.
 pub(crate) fn dated(
     held: &BTreeSet<IpAddr>,
     before: &[FloatingAddress],
     peers: &[Peer],
+    is_closed: impl Fn(IpAddr) -> bool,
     now_ms: u64,
 ) -> Vec<FloatingAddress> {
     let new = |ip: IpAddr| {
@@ -62,8 +64,10 @@ pub(crate) fn dated(
         FloatingAddress { ip, since: claims.map(|claim| claim.since.saturating_add(1)).fold(now_ms, u64::max) }
     };
     let kept = before.iter().copied().filter(|address| held.contains(&address.ip));
-    let added = held.iter().copied().filter(|ip| before.iter().all(|address| address.ip != *ip)).map(new);
-    kept.chain(added).take(FloatingAddress::MOST).collect()
+    let published: BTreeSet<IpAddr> = before.iter().map(|address| address.ip).collect();
+    let mut added: Vec<IpAddr> = held.difference(&published).copied().collect();
+    added.sort_by_key(|ip| !is_closed(*ip));
+    kept.chain(added.into_iter().map(new)).take(FloatingAddress::MOST).collect()
 }
 
 /// Gives each peer those that it holds, except any that would let it speak for this node, another one, or a pod. ExternalIPs move
@@ -153,8 +157,15 @@ mod tests {
         let mut peers = [peer(2, "198.51.100.1@900"), peer(3, "198.51.100.1@800")];
         admit(&mut peers, &node("east", 1, None), [].into_iter());
         assert!(peers[0].floating == [ip] && peers[1].floating.is_empty());
-        let own = dated(&[ip].into(), &[], &peers, 5);
+        let own = dated(&[ip].into(), &[], &peers, |_| false, 5);
         assert_eq!(own, [FloatingAddress { ip, since: 901 }]);
-        assert_eq!(dated(&[ip].into(), &own, &peers, 1000), own);
+        assert_eq!(dated(&[ip].into(), &own, &peers, |_| false, 1000), own);
+    }
+
+    #[test]
+    fn an_agent_that_starts_with_too_many_addresses_publishes_the_same_again() {
+        let held: BTreeSet<_> = (0..=FloatingAddress::MOST as u32).map(|it| IpAddr::from(it.to_be_bytes())).collect();
+        let published = dated(&held, &[], &[], |ip| !ip.is_unspecified(), 5);
+        assert!(published.iter().map(|address| &address.ip).eq(held.iter().skip(1)));
     }
 }

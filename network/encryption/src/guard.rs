@@ -80,6 +80,11 @@ impl Guard {
         !self.raised.is_empty()
     }
 
+    /// Whether pods reach an address only at a node whose record has it.
+    pub(crate) fn is_closed(&self, ip: IpAddr) -> bool {
+        self.ranges.contains_key(&EncryptedRange { list: EncryptedList::Nodes, range: Prefix::host(ip) })
+    }
+
     /// Takes over the ranges of nodes from an earlier agent.
     pub(crate) fn restore(&mut self, ranges: &BTreeMap<EncryptedRange, RangeOrigin>, now: Instant) {
         let of_nodes = ranges.iter().filter(|(_, origin)| **origin == RangeOrigin::Node);

@@ -153,7 +153,7 @@ impl Reconciler {
         }
         let now_ms = runtime::wall().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis() as u64;
         let held = floating::of_own(&self.own, &self.held, &self.peers);
-        self.floating = floating::dated(&held, &self.floating, &self.peers, now_ms);
+        self.floating = floating::dated(&held, &self.floating, &self.peers, |ip| self.guard.is_closed(ip), now_ms);
         floating::admit(&mut self.peers, &self.own, self.held.iter().map(|(_, ip)| *ip));
         let mut rows = self.guard.rows(&self.peers, &self.rows.rows, self.beginning.is_some(), now);
         let is_beginning = self.beginning.is_some_and(|since| !is_complete && now - since < BEGINNING);

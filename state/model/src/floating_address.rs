@@ -25,8 +25,8 @@ pub enum FloatingCover {
 impl FloatingAddress {
     /// Its value is `IP@SINCE,...`.
     pub const ANNOTATION: &'static str = "causeway/floating-addresses";
-    /// Of one node. As many have node ports.
-    pub const MOST: usize = 32;
+    /// Of one node. kube-vip may put the addresses of all load balancers on one.
+    pub const MOST: usize = 256;
 
     fn parse(text: &str) -> Option<Self> {
         let (ip, since) = text.split_once('@')?;

@@ -35,21 +35,21 @@ impl Reconciler {
         let options = &self.config.options;
         let may_be_clear = |ip: &IpAddr| options.encryption_clear_addresses.iter().any(|range| range.contains(*ip));
         let is_meant = |ip: &IpAddr| options.encrypt_node || !may_be_clear(ip);
-        let (result, advice) = match options.encrypt_node {
-            true => ("other nodes and their pods do not reach it", "set --ipv6-node if it is the node's own"),
-            false => ("pods' packets for it are NOT encrypted", "allow it by --encryption-clear-addresses"),
+        let mut unpublished = floating::of_own(&self.own, &self.held, &self.peers);
+        self.floating.iter().for_each(|address| _ = unpublished.remove(&address.ip));
+        let first = unpublished.into_iter().filter(is_meant).min_by_key(|ip| !self.guard.is_closed(*ip))?;
+        let by_option = "name it in --encryption-clear-addresses on all nodes";
+        let (result, advice) = match (options.encrypt_node, self.guard.is_closed(first)) {
+            (true, _) => ("other nodes and their pods do not reach it", "set --ipv6-node if it is the node's own"),
+            (false, true) => ("other nodes' pods do not reach it", by_option),
+            (false, false) => ("pods' packets for it are NOT encrypted", by_option),
         };
-        let is_published = |ip: &IpAddr| self.floating.iter().any(|address| address.ip == *ip);
-        let first = floating::of_own(&self.own, &self.held, &self.peers)
-            .into_iter()
-            .filter(is_meant)
-            .find(|ip| !is_published(ip))?;
         let text = format!(
             "{first} is not published, so {result}. This node has more than {} addresses that its record lacks: list \
              those that stay as ExternalIPs of the Node, or {advice}",
             FloatingAddress::MOST
         );
-        Some(Alarm::notice("encryption/floating-address", text))
+        Some(Alarm::new("encryption/floating-address", text))
     }
 
     /// A VPN that carries WireGuard would itself be led into WireGuard.

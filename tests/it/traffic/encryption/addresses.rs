@@ -1,7 +1,7 @@
 //! Nodes with more addresses than one, or with fewer than before.
 
 use std::io::{IoSlice, IoSliceMut};
-use std::net::{Ipv4Addr, UdpSocket};
+use std::net::{Ipv4Addr, SocketAddr, UdpSocket};
 use std::os::fd::AsRawFd;
 use std::time::Duration;
 
@@ -75,9 +75,9 @@ pub(super) fn a_floating_address_is_covered(cluster: &Cluster) -> Result<()> {
     other.run(&format!("ip address add {FLOATING}/32 dev eth0"))?;
     wait_until("the other node gets an answer", SETTLE, || node.connect((FLOATING, PORT).into())?.echo())?;
     let further =
-        |verb: &str| other.run(&format!("for n in $(seq 32); do ip address {verb} 198.51.100.$n/32 dev eth0; done"));
+        |verb: &str| other.run(&format!("seq -f 'address {verb} 198.51.100.%g/32 dev eth0' 0 255 | ip -batch -"));
     further("add")?;
-    shows(mesh, "east-2", "This node has more than 32 addresses")?;
+    shows(mesh, "east-2", "This node has more than 256 addresses")?;
     further("del")?;
     other.run(&format!("ip address del {FLOATING}/32 dev eth0")).map(drop)
 }
@@ -149,11 +149,31 @@ pub(super) fn a_server_of_udp_on_a_node_answers_from_the_asked_address(cluster: 
 }
 
 /// Regression: the route with the lost address as its source was refused, and none after it was written.
+/// Regression: the routes then had the router's address as their source, and servers of UDP answered from that.
+/// And a flow that began before the new address was known stayed masqueraded, so that its answers were in the clear.
 pub(super) fn ipv4_outlives_the_nodes_address_of_ipv6(cluster: &mut Cluster) -> Result<()> {
     let Cluster { client, far, nodes: [node, _], .. } = cluster;
     node.run(&format!("ip address del {}/64 dev eth0", node.ip(true)))?;
-    node.run("ip -6 route flush table 2054; ip route flush table 2055")?;
-    wait_until("the routes are back", SETTLE * 2, || client.exchange(far.at(false, PORT)).map(drop))
+    node.run("ip -6 route flush table 2054; ip -6 route flush table 2055; ip route flush table 2055")?;
+    wait_until("the routes are back", SETTLE * 2, || client.exchange(far.at(false, PORT)).map(drop))?;
+
+    let floating: SocketAddr = "[fd00:240::222]:5353".parse()?;
+    node.run(&format!("ip address add {}/64 dev eth0 nodad", floating.ip()))?;
+    let server = node.enter(|| UdpSocket::bind(("::", floating.port())))?;
+    let asking = far.enter(|| UdpSocket::bind("[::]:0"))?;
+    for socket in [&server, &asking] {
+        socket.set_read_timeout(Some(Duration::from_millis(500)))?;
+    }
+    wait_until("the answer has the address that was asked", SETTLE * 2, || {
+        let route = node.run(&format!("ip route get {}", far.ip(true)))?;
+        ensure!(!route.contains(&floating.ip().to_string()), "the kernel would choose it anyway: {route}");
+        asking.send_to(b"question", floating)?;
+        let (_, pod) = server.recv_from(&mut [0; 16])?;
+        server.send_to(b"answer", pod)?;
+        let (_, source) = asking.recv_from(&mut [0; 16])?;
+        ensure!(pod.ip() == far.ip(true) && source == floating, "{pod} is answered by {source}");
+        Ok(())
+    })
 }
 
 /// Regression: a node whose routes choose another source than its recorded address was cut off.
