@@ -102,6 +102,24 @@ pub(crate) fn admit(peers: &mut [Peer], own: &Node, held: impl Iterator<Item = I
     }
 }
 
+/// An address whose holder keeps it against a later one, because a remote cluster takes nothing from the own one.
+pub(crate) struct Contested<'a> {
+    pub(crate) ip: IpAddr,
+    pub(crate) holder: &'a Peer,
+    pub(crate) later: &'a Peer,
+}
+
+/// The first one, after [`admit`].
+pub(crate) fn contested(peers: &[Peer]) -> Option<Contested<'_>> {
+    let claims = || peers.iter().flat_map(|peer| peer.node.floating_addresses().map(move |claim| (peer, claim)));
+    let admitted = claims().filter(|(peer, claim)| peer.floating.contains(&claim.ip));
+    let holders: BTreeMap<_, _> = admitted.map(|(peer, claim)| (claim.ip, (peer, claim.since))).collect();
+    claims().find_map(|(later, FloatingAddress { ip, since })| {
+        let (holder, _) = holders.get(&ip).filter(|(_, held_since)| *held_since < since)?;
+        (holder.node.cluster != later.node.cluster).then_some(Contested { ip, holder, later })
+    })
+}
+
 #[cfg(test)]
 mod tests {
     use std::sync::Arc;
@@ -167,5 +185,20 @@ mod tests {
         let held: BTreeSet<_> = (0..=FloatingAddress::MOST as u32).map(|it| IpAddr::from(it.to_be_bytes())).collect();
         let published = dated(&held, &[], &[], |ip| !ip.is_unspecified(), 5);
         assert!(published.iter().map(|address| &address.ip).eq(held.iter().skip(1)));
+    }
+
+    #[test]
+    fn a_later_holder_of_another_cluster_is_named() {
+        let mut peers = [peer(2, "198.51.100.1@800"), peer(3, "198.51.100.1@900")];
+        let admitted = |peers: &mut [Peer]| {
+            peers.iter_mut().for_each(|peer| peer.floating.clear());
+            admit(peers, &node("east", 1, None), [].into_iter());
+            contested(peers).map(|it| [it.holder.name(), it.later.name()])
+        };
+        assert_eq!(admitted(&mut peers), None);
+        Arc::make_mut(&mut peers[0].node).source = model::Source::Kvstore;
+        Arc::make_mut(&mut peers[1].node).source = model::Source::ClusterMesh;
+        Arc::make_mut(&mut peers[1].node).cluster = "west".parse().unwrap();
+        assert_eq!(admitted(&mut peers), Some([peers[0].name(), peers[1].name()]));
     }
 }

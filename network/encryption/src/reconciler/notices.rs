@@ -8,6 +8,7 @@ use model::{ClusterName, FloatingAddress};
 use tables::Alarm;
 
 use super::{Method, Reconciler};
+use crate::floating::Contested;
 use crate::obstacle::Obstacle;
 use crate::peer::{self, Peer};
 use crate::{floating, pools};
@@ -50,6 +51,17 @@ impl Reconciler {
             FloatingAddress::MOST
         );
         Some(Alarm::new("encryption/floating-address", text))
+    }
+
+    fn contested_address(&self) -> Option<Alarm> {
+        let Contested { ip, holder, later } = floating::contested(&self.peers)?;
+        let is_bound = self.config.options.encrypt_node || self.config.floating_cover().covers(ip);
+        let (holder, later) = (holder.name(), later.name());
+        let text = format!(
+            "{later} has taken {ip}, but this node still sends to {holder}, because its own cluster goes first. If {holder} is \
+             dead, run `causeway node remove` for it; and name the address in --encryption-clear-addresses on all nodes"
+        );
+        is_bound.then(|| Alarm::notice("encryption/floating-holders", text))
     }
 
     /// A VPN that carries WireGuard would itself be led into WireGuard.
@@ -133,6 +145,7 @@ impl Reconciler {
             notices.push(Some(Alarm::notice("encryption/store-ports", text)));
         }
         notices.push(self.uncovered_address());
+        notices.push(self.contested_address());
         notices.push(self.possible_loop());
         notices.push(self.unknown_pool());
         notices.push(self.steady_drops());
