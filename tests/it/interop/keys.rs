@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::process::Command;
+use std::{fs, io};
 
 use serde_json::Value;
 
@@ -29,13 +30,13 @@ fn each_key_of_cilium_has_a_class() {
     };
     let module: Value = serde_json::from_slice(&found.stdout).unwrap();
     let root = Path::new(module["Dir"].as_str().unwrap());
-    let read = |path: &str| std::fs::read_to_string(root.join("pkg").join(path)).unwrap();
+    let read = |path: &str| fs::read_to_string(root.join("pkg").join(path)).unwrap();
 
     let is_whole = |key: &String| (key.contains('/') || key.starts_with("io.cilium.")) && !key.ends_with('.');
     let annotations = read("annotation/k8s.go");
     let mut theirs: BTreeSet<String> = keys(&annotations).filter(is_whole).collect();
     theirs.extend(keys(&read("datapath/linux/bandwidth/bandwidth.go")).filter(|key| key.contains("cilium.io/")));
-    for source in ["pkg", "operator"].iter().flat_map(|folder| sources(&root.join(folder))) {
+    for source in ["pkg", "operator"].iter().flat_map(|folder| sources(&root.join(folder)).unwrap()) {
         if source.contains("Prefix + \"") && source.contains("cilium/pkg/annotation\"") {
             let beside_prefixes = format!("{annotations}{}", source.replace("annotation.", ""));
             theirs.extend(keys(&beside_prefixes).filter(|key| key.contains("cilium") && is_whole(key)));
@@ -44,7 +45,9 @@ fn each_key_of_cilium_has_a_class() {
         theirs.extend(read_labels.filter(|label| label.contains("cilium")).map(|label| format!("label:{label}")));
     }
     let types = read("k8s/slim/k8s/api/core/v1/types.go");
-    theirs.extend(TYPES.iter().flat_map(|name| fields_of(&types, name).map(move |it| format!("core:{name}.{it}"))));
+    for name in TYPES {
+        theirs.extend(fields_of(&types, name).unwrap().map(|field| format!("core:{name}.{field}")));
+    }
     let labels = keys(&read("k8s/apis/cilium.io/const.go")).filter(|key| key != "io.cilium.k8s" && !key.ends_with('.'));
     theirs.extend(labels.map(|label| format!("label:{label}")));
     for name in DEFINITIONS {
@@ -67,20 +70,25 @@ fn each_key_of_cilium_has_a_class() {
 }
 
 /// The texts of the files of Go below a folder, except for tests.
-fn sources(path: &Path) -> Vec<String> {
-    let name = path.to_string_lossy();
-    match std::fs::read_dir(path) {
-        Ok(entries) => entries.flat_map(|entry| sources(&entry.unwrap().path())).collect(),
-        Err(_) if name.ends_with(".go") && !name.ends_with("_test.go") => vec![std::fs::read_to_string(path).unwrap()],
-        Err(_) => Vec::new(),
+fn sources(folder: &Path) -> io::Result<Vec<String>> {
+    let mut texts = Vec::new();
+    for entry in fs::read_dir(folder)? {
+        let path = entry?.path();
+        let name = path.to_string_lossy();
+        if path.is_dir() {
+            texts.extend(sources(&path)?);
+        } else if name.ends_with(".go") && !name.ends_with("_test.go") {
+            texts.push(fs::read_to_string(&path)?);
+        }
     }
+    Ok(texts)
 }
 
 /// The names in JSON of a type's fields.
-fn fields_of<'a>(source: &'a str, name: &str) -> impl Iterator<Item = &'a str> + use<'a> {
-    let (_, rest) = source.split_once(&format!("\ntype {name} struct")).unwrap();
-    let (body, _) = rest.split_once("\n}").unwrap();
-    body.split("json:\"").skip(1).filter_map(|tag| tag.split([',', '"']).next())
+fn fields_of<'a>(source: &'a str, name: &str) -> Option<impl Iterator<Item = &'a str> + use<'a>> {
+    let (_, rest) = source.split_once(&format!("\ntype {name} struct"))?;
+    let (body, _) = rest.split_once("\n}")?;
+    Some(body.split("json:\"").skip(1).filter_map(|tag| tag.split([',', '"']).next()))
 }
 
 /// The values of the constants `NAME = "TEXT"` and `NAME = EARLIER + "TEXT"`.
