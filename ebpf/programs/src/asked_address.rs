@@ -20,7 +20,7 @@ use ebpf_abi::CtScope;
 /// Whether a device other than the tunnel needs this. Routes into WireGuard have the router's address on a node without one of IPv6.
 #[inline(always)]
 pub fn is_needed_at<F: FamilyMaps>(skb: Skb) -> bool {
-    F::V6 && encryption::routes_into_wireguard() && encryption::is_at_wireguard(skb)
+    F::V6 && encryption::is_routed_at_wireguard(skb)
 }
 
 /// For a packet from another node, which may be for an address of this one.

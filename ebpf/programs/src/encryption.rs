@@ -67,6 +67,12 @@ pub fn routes_into_wireguard() -> bool {
     NATIVE_ROUTING.load() != 0 && WIREGUARD.load() != 0
 }
 
+/// Whether this device is WireGuard's, and carries pods' packets without the tunnel.
+#[inline(always)]
+pub fn is_routed_at_wireguard(skb: Skb) -> bool {
+    routes_into_wireguard() && is_at_wireguard(skb)
+}
+
 /// For a packet that arrives at one of the node's devices. `Some` is its action.
 #[inline(always)]
 pub fn arrive<F: Family>(skb: Skb) -> Result<Option<i32>, Fault> {

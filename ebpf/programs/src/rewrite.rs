@@ -2,7 +2,7 @@
 //! changed in `Packet` and written once, when the packet is forwarded.
 
 use crate::{
-    checksum,
+    checksum, encryption,
     family::{Family, Header4, Header6, V4, V6},
     fault::{Fault, fault},
     packet::{Fragment, ICMP_HEADER, Icmp, Packet, SCTP, UDP},
@@ -12,7 +12,7 @@ use crate::{
 };
 use aya_ebpf::bindings::{BPF_F_MARK_MANGLED_0, BPF_F_PSEUDO_HDR};
 use core::mem::{offset_of, replace};
-use ebpf_abi::SourceFile;
+use ebpf_abi::{CtScope, SourceFile};
 
 const FILE: SourceFile = SourceFile::Rewrite;
 
@@ -118,8 +118,9 @@ fn side_to_target<F: Rewrite>(skb: Skb, packet: &mut Packet<F>, which: Side) -> 
     {
         return false;
     }
-    // A router that reports an error keeps its own address.
-    if which == Side::Source && !F::equal(packet.saddr(), *old) {
+    // A router that reports an error keeps its own address, unless WireGuard's peer would refuse that.
+    let enters_wireguard = flow.scope == CtScope::OUT && encryption::is_routed_at_wireguard(skb);
+    if which == Side::Source && !F::equal(packet.saddr(), *old) && !enters_wireguard {
         return true;
     }
     packet.dirty = true;

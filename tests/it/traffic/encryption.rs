@@ -125,6 +125,7 @@ fn wireguard_covers_native_routing_and_nodes() {
         .step("pods", |cluster| ways::all_encrypted(cluster, 1500 - 95))
         .in_both_families("nodes", ways::between_nodes)
         .in_both_families("node ports", ways::node_ports)
+        .in_both_families("a node's error", ways::an_error_passes_a_node_port)
         .in_both_families("backends on nodes", outside::host_backends)
         .in_both_families("masquerading", outside::masquerading)
         .in_both_families("DSR", balancing::direct_return)

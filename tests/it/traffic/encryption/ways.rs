@@ -1,5 +1,6 @@
 //! The ways between two nodes that encrypt.
 
+use std::io::ErrorKind;
 use std::net::TcpListener;
 
 use anyhow::{Context, Result, ensure};
@@ -69,6 +70,21 @@ pub(crate) fn node_ports(cluster: &Cluster, ipv6: bool) -> Result<()> {
     for from in [outside, client] {
         [node, other].iter().try_for_each(|to| from.exchange(to.at(ipv6, port)).map(drop))?;
     }
+    Ok(())
+}
+
+/// Regression: the error kept the address of the backend's node, which WireGuard takes from no other. So did "too big".
+pub(super) fn an_error_passes_a_node_port(cluster: &Cluster, ipv6: bool) -> Result<()> {
+    let Cluster { near, nodes: [node, other], .. } = cluster;
+    let (family, expected) =
+        if ipv6 { ("-6", ErrorKind::PermissionDenied) } else { ("-4", ErrorKind::HostUnreachable) };
+    let to = other.at(ipv6, cluster.service(ipv6, "app=near", &json!({"type": "NodePort"}))?.node_port);
+    node.connect(to).context("control")?;
+    let rule = format!("priority 50 iif causeway_wg0 to {} prohibit", near.ip(ipv6));
+    node.run(&format!("ip {family} rule add {rule}"))?;
+    let error = node.failure(to, SETTLE)?;
+    node.run(&format!("ip {family} rule del {rule}"))?;
+    ensure!(error == Some(expected), "{error:?}");
     Ok(())
 }
 
