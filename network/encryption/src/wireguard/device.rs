@@ -8,6 +8,7 @@ use std::time::{Duration, Instant};
 use anyhow::Result;
 use datapath::encryption::ENCRYPTED_MARK;
 use netlink::{LinkKind, Netlink};
+use socket2::{Domain, Socket, Type};
 
 use super::key::{PrivateKey, PublicKey};
 use super::lapses::Lapses;
@@ -166,7 +167,7 @@ impl Device {
         self.lapses.read(&state.peers, seconds.cast_signed());
         let recorded = |key: &PublicKey| self.peers.rows.get(key).and_then(|known| known.endpoint);
         let roamed = state.peers.iter().filter(|(key, peer)| recorded(key) != peer.config.endpoint);
-        self.strays.read(roamed, now);
+        self.strays.read(roamed, has_route, now);
         // A peer's endpoint follows its packets. It is set again only if its node says another, or if it does not answer.
         let config = |(key, peer): (PublicKey, PeerState)| {
             let known = recorded(&key).filter(|_| !self.strays.is_lost(&key, now));
@@ -198,4 +199,12 @@ impl Device {
         }
         self.set(&changes)
     }
+}
+
+/// Whether WireGuard's own packets have a way there. Nothing is sent.
+fn has_route(to: SocketAddr) -> bool {
+    let socket = Socket::new(Domain::for_address(to), Type::DGRAM, None);
+    let marked = socket.and_then(|socket| socket.set_mark(ENCRYPTED_MARK.0).map(|()| socket));
+    // A socket that cannot be made says nothing about routes.
+    marked.ok().is_none_or(|socket| socket.connect(&to.into()).is_ok())
 }

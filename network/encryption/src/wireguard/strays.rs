@@ -4,6 +4,7 @@
 //! fails, no packet moves them back.
 
 use std::collections::BTreeMap;
+use std::net::SocketAddr;
 use std::time::{Duration, Instant};
 
 use super::device::PeerState;
@@ -23,11 +24,19 @@ struct Stray {
 }
 
 impl Strays {
-    pub(super) fn read<'a>(&mut self, roamed: impl Iterator<Item = (&'a PublicKey, &'a PeerState)>, now: Instant) {
+    /// The kernel does not count packets for which it has no route, so a peer without one is taken to be asked.
+    pub(super) fn read<'a>(
+        &mut self,
+        roamed: impl Iterator<Item = (&'a PublicKey, &'a PeerState)>,
+        has_route: impl Fn(SocketAddr) -> bool,
+        now: Instant,
+    ) {
         let stray = |(key, peer): (&PublicKey, &PeerState)| {
             let silent = self.0.get(key).filter(|known| known.received == peer.received);
+            let is_asked =
+                |known: &Stray| peer.sent > known.sent || peer.config.endpoint.is_some_and(|to| !has_route(to));
             let unanswered_since =
-                silent.and_then(|known| known.unanswered_since.or((peer.sent > known.sent).then_some(now)));
+                silent.and_then(|known| known.unanswered_since.or_else(|| is_asked(known).then_some(now)));
             (*key, Stray { received: peer.received, sent: peer.sent, unanswered_since })
         };
         self.0 = roamed.map(stray).collect();
@@ -51,11 +60,22 @@ mod tests {
         let (mut strays, key, start) = (Strays::default(), PublicKey([1; 32]), Instant::now());
         let mut at = |seconds, received, sent| {
             let now = start + Duration::from_secs(seconds);
-            strays.read([(&key, &PeerState { received, sent, ..PeerState::default() })].into_iter(), now);
+            strays.read([(&key, &PeerState { received, sent, ..PeerState::default() })].into_iter(), |_| true, now);
             strays.is_lost(&key, now)
         };
         assert!(!at(0, 10, 10) && !at(100, 10, 10));
         assert!(!at(102, 10, 20) && !at(112, 11, 30) && !at(114, 11, 40));
         assert!(at(126, 11, 40));
+    }
+
+    #[test]
+    fn a_stray_without_a_route_is_lost() {
+        let (mut strays, key, start) = (Strays::default(), PublicKey([1; 32]), Instant::now());
+        let mut peer = PeerState::default();
+        peer.config.endpoint = Some(([198, 51, 100, 1], 51871).into());
+        for seconds in [0, 1] {
+            strays.read([(&key, &peer)].into_iter(), |_| false, start + Duration::from_secs(seconds));
+        }
+        assert_eq!([12, 13].map(|seconds| strays.is_lost(&key, start + Duration::from_secs(seconds))), [false, true]);
     }
 }
