@@ -22,6 +22,7 @@ mod failure;
 mod halt;
 mod hash;
 mod hash_check;
+mod history;
 mod jobs;
 mod large_answers;
 mod lease_calls;

@@ -32,7 +32,7 @@ use std::{sync::Arc, time::Instant};
 use parking_lot::MutexGuard;
 
 use crate::{
-    core::{Halt, consensus::LogWrite},
+    core::consensus::LogWrite,
     disk::{CheckpointWriter, DiskError, Wal},
     shared_state::SharedState,
 };
@@ -128,8 +128,7 @@ impl Driver {
     fn run_once(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, Stopped> {
         let disk = |error: DiskError| Stopped::Disk(Box::new(error));
         if let Some(halt) = locked.core.stopped() {
-            if matches!(halt, Halt::LostData { .. } | Halt::Removed) {
-                // The members that know of it may be away at the next start.
+            if halt.is_final() {
                 self.checkpoints.dir().retire(&halt.to_string()).map_err(disk)?;
             }
             return Err(Stopped::Log(Box::new(halt.clone())));

@@ -92,8 +92,7 @@ impl Core {
             None => decode(index, &data)?,
         };
         drop(data);
-        self.state.applied = index;
-        if std::mem::replace(&mut self.state.applied_term, term) != term {
+        if self.state.move_to(index, term, id) {
             self.begin_term(now, term);
         }
         let Some((principal, write)) = write else { return Ok(()) };
@@ -162,7 +161,7 @@ pub(super) fn decode(index: u64, data: &[u8]) -> Result<Option<(Principal, Write
 /// Applies an entry outside of raft, whether it was committed or not.
 pub(crate) fn apply_alone(now: Instant, state: &mut super::State, entry: &raft::eraftpb::Entry) -> Result<(), Halt> {
     let data = entry::payload(entry).map_err(|error| Halt::Entry { index: entry.index, error })?;
-    (state.applied, state.applied_term) = (entry.index, entry.term);
+    state.move_to(entry.index, entry.term, Entry::peek_id(&data));
     if let Some((principal, write)) = decode(entry.index, &data)? {
         // A refused write changes nothing.
         drop(state.apply(now, entry.term, &principal, &write));

@@ -14,6 +14,7 @@ use prost::Message;
 
 use super::{
     auth::{Auth, AuthRows},
+    history::History,
     leases::{LeaseRow, Leases},
     members::Members,
     state::State,
@@ -56,6 +57,9 @@ pub(crate) struct Head {
     /// The members whose NOSPACE alarm is for the quota.
     #[prost(uint64, repeated, tag = "12")]
     pub(crate) over_quota: Vec<u64>,
+    /// Only with a list of members. 0.3.0 skips it.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) history: Option<History>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -143,6 +147,7 @@ impl Checkpointer {
             leases,
             alarms,
             auth,
+            history: members.is_some().then(|| state.history.clone()),
             members,
             over_quota: state.over_quota.iter().copied().collect(),
         };
@@ -227,6 +232,7 @@ pub(crate) fn load<E: From<CheckpointError>>(
         auth: head.auth.map(Auth::from).unwrap_or_default(),
         applied: head.index,
         applied_term: head.term,
+        history: head.history.unwrap_or_default(),
         cluster: head.cluster,
         member: head.member,
     })

@@ -147,6 +147,11 @@ impl Consensus {
         self.node.raft.raft_log.last_index()
     }
 
+    /// `None` for an entry that is not in the log.
+    pub(crate) fn term_at(&self, index: u64) -> Option<u64> {
+        self.node.raft.raft_log.term(index).ok().filter(|term| *term != 0)
+    }
+
     pub(crate) fn progress(&self) -> Progress {
         let log = &self.node.raft.raft_log;
         Progress { term: self.written_term, index: log.committed.min(log.persisted) }

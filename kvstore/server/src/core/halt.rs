@@ -26,4 +26,18 @@ pub(crate) enum Halt {
         had.term, had.index, has.term, has.index
     )]
     LostData { member: u64, witness: u64, had: Progress, has: Progress },
+    #[error(
+        "this member has writes that its leader {leader:x} lacks: a majority of the members was started with older or empty \
+         disks, and has gone on without them. To keep those writes, stop all others and start this one with \
+         --force-new-cluster. To give them up, remove member {member:x} from the cluster, add it as a new one, and empty \
+         its data directory"
+    )]
+    OtherHistory { member: u64, leader: u64 },
+}
+
+impl Halt {
+    /// Whether the member must not start again. Those that know the reason may be away then.
+    pub(crate) fn is_final(&self) -> bool {
+        matches!(self, Self::Removed | Self::LostData { .. } | Self::OtherHistory { .. })
+    }
 }

@@ -3,6 +3,8 @@
 use prost::{Enumeration, Message, Oneof};
 use raft::eraftpb::{self, MessageType};
 
+use super::history::Tip;
+
 /// One message, with what sender and receiver must have on disk.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Envelope {
@@ -16,8 +18,11 @@ pub(crate) struct Envelope {
     #[prost(message, required, tag = "4")]
     pub(crate) receiver_had: Progress,
     /// `None` for a kind of a later release.
-    #[prost(oneof = "Body", tags = "5, 6, 7, 8, 9, 10, 11, 12")]
+    #[prost(oneof = "Body", tags = "5, 6, 7, 8, 9, 10, 11, 12, 14")]
     pub(crate) body: Option<Body>,
+    /// 0.3.0 sends none.
+    #[prost(message, optional, tag = "13")]
+    pub(crate) tip: Option<Tip>,
 }
 
 /// What a member has on disk for good. Neither number ever falls.
@@ -51,6 +56,9 @@ pub(crate) enum Body {
     /// Asks the leader to hand over to this member.
     #[prost(uint64, tag = "12")]
     MoveLeader(u64),
+    /// The receiver has committed what the sender, which leads, lacks.
+    #[prost(bool, tag = "14")]
+    OtherHistory(bool),
 }
 
 /// Entries that a follower asks the leader to append.
@@ -167,7 +175,7 @@ struct RaftEntry {
 impl Envelope {
     /// About its encoded length, without the work of computing that.
     pub(crate) fn size(&self) -> usize {
-        64 + match &self.body {
+        128 + match &self.body {
             Some(Body::Raft(message)) => message.entries.iter().map(|entry| 16 + entry.data.len()).sum(),
             Some(Body::Proposals(proposals)) => proposals.entries.iter().map(Vec::len).sum(),
             _ => 0,

@@ -6,6 +6,7 @@ use raft::{ProgressState, eraftpb::MessageType};
 
 use super::{
     Core, Halt,
+    history::Tip,
     message::{Body, Envelope, Progress, StateHash},
 };
 
@@ -18,6 +19,7 @@ pub(super) struct Peer {
     /// The most that it has reported.
     progress: Progress,
     pub(super) hash: StateHash,
+    tip: Option<Tip>,
 }
 
 #[derive(Default)]
@@ -78,6 +80,7 @@ impl Core {
             Body::Ping(hash) => self.peers.rows.entry(from).or_default().hash = hash,
             Body::Removed(_) => self.handle_removal(now),
             Body::MoveLeader(to) => self.consensus.hand_over_to(to),
+            Body::OtherHistory(_) => self.give_way_to(from),
         }
     }
 
@@ -105,7 +108,7 @@ impl Core {
 
     /// The body, unless the message must be ignored.
     pub(super) fn open(&mut self, now: Instant, envelope: Envelope) -> Option<Body> {
-        let Envelope { from, to, sender_has, receiver_had, body } = envelope;
+        let Envelope { from, to, sender_has, receiver_had, body, tip } = envelope;
         // A sender that is not in the list may have been added while this member was away.
         if to != self.state.member || from == to || !self.state.members.has_list() || self.stopped.is_some() {
             return None;
@@ -120,6 +123,11 @@ impl Core {
             self.halt_for_lost_data(from, receiver_had);
             return None;
         }
+        self.peers.rows.entry(from).or_default().tip = tip;
+        if let Some(tip) = tip.filter(|tip| self.differs_from(tip)) {
+            self.handle_other_history(from, &tip);
+            return None;
+        }
         let peer = self.peers.rows.entry(from).or_default();
         (peer.heard_at, peer.progress) = (Some(now), peer.progress.max(sender_has));
         body
@@ -132,7 +140,11 @@ impl Core {
 
     pub(super) fn envelope(&self, to: u64, body: Body) -> Envelope {
         let (sender_has, receiver_had) = (self.consensus.progress(), self.known_progress(to));
-        Envelope { from: self.state.member, to, sender_has, receiver_had, body: Some(body) }
+        // Judged again, because this member may have applied more since. A read index must not reach another history.
+        let its_tip = self.peers.rows.get(&to).and_then(|peer| peer.tip.as_ref());
+        let differs = self.consensus.is_leader() && its_tip.is_some_and(|tip| self.differs_from(tip));
+        let body = Some(if differs { Body::OtherHistory(true) } else { body });
+        Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip: Some(self.tip()) }
     }
 
     pub(super) fn send_raft_messages(&mut self) {

@@ -18,6 +18,7 @@ use super::{
     encode::Header,
     entry::{Entry, Kind},
     failure::Failure,
+    history::History,
     leases::{self, LeaseRow, Leases},
     members::{Action, Member, MemberChange, Members},
     span::Span,
@@ -74,6 +75,7 @@ pub(crate) struct State {
     pub(crate) members: Members,
     pub(crate) applied: u64,
     pub(crate) applied_term: u64,
+    pub(crate) history: History,
     pub(crate) cluster: u64,
     pub(crate) member: u64,
 }
@@ -135,6 +137,7 @@ impl State {
             members: Members::default(),
             applied: 0,
             applied_term: 0,
+            history: History::default(),
             cluster,
             member,
         }
@@ -142,6 +145,19 @@ impl State {
 
     pub(crate) fn header(&self, term: u64) -> Header {
         Header { cluster: self.cluster, member: self.member, revision: self.store.revision(), term }
+    }
+
+    /// Moves on to the next entry, whose request has this ID. Returns whether it is the first of its term.
+    pub(crate) fn move_to(&mut self, index: u64, term: u64, request: Option<u64>) -> bool {
+        self.applied = index;
+        let begins_term = std::mem::replace(&mut self.applied_term, term) != term;
+        if begins_term {
+            self.history.begin_term(term, index);
+        }
+        if let Some(id) = request {
+            self.history.note_request(id);
+        }
+        begins_term
     }
 
     /// Applies an entry and returns the response, if its principal is still permitted to make the change. `now` is only

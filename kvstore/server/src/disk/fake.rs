@@ -48,6 +48,13 @@ impl FaultyFiles {
         self.state.lock().crash();
     }
 
+    /// A disk snapshot: another file system, with what a loss of power would leave of this one.
+    pub(crate) fn image(&self) -> Self {
+        let image = Self { state: Arc::new(Mutex::new(self.state.lock().clone())) };
+        image.crash();
+        image
+    }
+
     /// The process dies and the machine does not: what was written stays in its cache, synced or not.
     pub(crate) fn kill(&self) {
         self.state.lock().kill();

@@ -195,7 +195,7 @@ fn stand_alone(now: Instant, dir: &DataDir, stored: &mut Stored) -> Result<(), R
     let removed = state.members.rows.len().saturating_sub(1);
     state.members.keep_only(state.member);
     state.alarms.retain(|(_, member)| !state.members.removed.contains(member));
-    (state.applied, state.applied_term) = (state.applied + 1, stored.hard_state.term.max(state.applied_term) + 1);
+    state.move_to(state.applied + 1, stored.hard_state.term.max(state.applied_term) + 1, None);
     save(dir, state).and_then(|()| dir.end_retirement()).map_err(of_disk)?;
     tracing::warn!(removed, "this member is now the only one; remove --force-new-cluster before you add others");
     Ok(())

@@ -6,11 +6,12 @@ mod checks;
 mod clients;
 mod faults;
 mod machine;
+mod old_disks;
 mod world;
 
 use std::{collections::BTreeMap, ops::Range, panic::AssertUnwindSafe};
 
-use world::World;
+use world::{Verdict, World};
 
 /// What every set of seeds must have reached, or its passing would say little.
 const REACHED: [&str; 11] = [
@@ -27,33 +28,38 @@ const REACHED: [&str; 11] = [
     "power cut in a write",
 ];
 
-fn run(seeds: Range<u64>) -> BTreeMap<&'static str, u64> {
-    let mut reached = BTreeMap::new();
-    for seed in seeds {
+/// Runs the usual seeds, or those of the environment. `test` is the caller's name.
+fn run(test: &str, usual: &str, course: fn(&mut World) -> Verdict, must_reach: &[&str]) {
+    let given = std::env::var("CAUSEWAY_SIMULATION_SEEDS").ok();
+    let (first, end) = given.as_deref().unwrap_or(usual).split_once("..").expect("seeds are FIRST..END");
+    let seeds: Range<u64> = first.parse().unwrap()..end.parse().unwrap();
+    let mut reached = BTreeMap::<_, u64>::new();
+    for seed in seeds.clone() {
         let mut world = World::new(seed);
-        let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| world.run()));
+        let outcome = std::panic::catch_unwind(AssertUnwindSafe(|| course(&mut world)));
         if let Err(failure) = outcome.unwrap_or_else(|_| Err("no-panic: see above".to_owned())) {
             let command = format!(
-                "CAUSEWAY_SIMULATION_SEEDS={seed}..{} cargo test -p kvstore-server --lib simulation::seeds",
+                "CAUSEWAY_SIMULATION_SEEDS={seed}..{} cargo test -p kvstore-server --lib simulation::{test}",
                 seed + 1
             );
             panic!("{}\nseed {seed} fails the check {failure}\nagain: {command}", world.story.join("\n"));
         }
         world.reached.iter().for_each(|(what, count)| *reached.entry(*what).or_default() += count);
     }
-    reached
+    println!("{reached:#?}");
+    for what in must_reach.iter().filter(|_| seeds.end - seeds.start >= 100) {
+        assert!(reached.contains_key(what), "no seed has reached: {what}");
+    }
 }
 
 #[test]
 fn seeds_pass_every_check() {
-    let given = std::env::var("CAUSEWAY_SIMULATION_SEEDS").ok();
-    let seeds = given.as_deref().unwrap_or("0..200").split_once("..").expect("seeds are FIRST..END");
-    let seeds: Range<u64> = seeds.0.parse().unwrap()..seeds.1.parse().unwrap();
-    let reached = run(seeds.clone());
-    println!("{reached:#?}");
-    for what in REACHED.iter().filter(|_| seeds.end - seeds.start >= 100) {
-        assert!(reached.contains_key(what), "no seed has reached: {what}");
-    }
+    run("seeds", "0..200", World::run, &REACHED);
+}
+
+#[test]
+fn old_and_empty_disks_leave_one_history() {
+    run("old", "0..100", World::run_with_old_disks, &["lost data noticed", "other history noticed"]);
 }
 
 #[test]

@@ -1,19 +1,15 @@
 //! Several members, with real sockets and disks. The simulation covers faults at odd moments; this covers the ways between.
 
 mod cluster;
+mod recovery;
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
-use etcd_client::{
-    AlarmAction, AlarmType, Client, ConnectOptions, GetOptions, MemberAddOptions, PutOptions, WatchOptions,
-};
+use etcd_client::{Client, ConnectOptions, GetOptions, MemberAddOptions, PutOptions, WatchOptions};
 use kvstore_server::{Config, PeerTls};
 
-use crate::{
-    certificates::{Authority, Spec},
-    server::chain,
-};
+use crate::certificates::{Authority, Spec};
 use cluster::{Cluster, eventually};
 
 async fn value(client: &mut Client, key: &str) -> Option<String> {
@@ -179,85 +175,6 @@ async fn a_member_that_was_away_gets_one_snapshot_with_users_and_watches_go_on()
         page().await.contains("causeway_store_snapshots_installed_total 1\n").then_some(())
     })
     .await;
-}
-
-/// etcd-io/etcd#2907, #3504, #20269: a member whose disk was emptied or rolled back ended in a panic of raft.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_that_has_lost_data_stops_for_good_and_says_what_to_do() {
-    for is_wiped in [true, false] {
-        let mut cluster = Cluster::found(3, |_, _| {});
-        let mut client = cluster.client(0).await;
-        cluster.client(2).await.put("k", "1", None).await.unwrap();
-        cluster.kill(2);
-        let (data, copy) = (cluster.configs[2].data_dir.clone(), cluster.folder.path().join("copy"));
-        assert!(std::process::Command::new("cp").arg("-a").args([&data, &copy]).status().unwrap().success());
-        cluster.start(2).unwrap();
-        for _ in 0..3 {
-            cluster.client(2).await.put("k", "2", None).await.unwrap();
-        }
-        cluster.kill(2);
-        std::fs::remove_dir_all(&data).unwrap();
-        if !is_wiped {
-            std::fs::rename(&copy, &data).unwrap();
-        }
-        cluster.start(2).unwrap();
-        let said = cluster.ended(2).await;
-        assert!(said.contains("has lost data") && said.contains("add it as a new one"), "{said}");
-        assert_eq!(value(&mut client, "k").await.unwrap(), "2");
-        [0, 1].into_iter().for_each(|at| cluster.kill(at));
-        assert!(chain(&cluster.start(2).unwrap_err()).contains("has lost data"), "it needs no witness again");
-    }
-}
-
-/// k3s-io/k3s#2467: after a reset the old members still counted.
-#[tokio::test(flavor = "multi_thread")]
-async fn the_last_member_goes_on_alone_and_grows_again() {
-    let mut cluster = Cluster::found(3, |_, _| {});
-    cluster.client(0).await.put("k", "1", None).await.unwrap();
-    (0..3).for_each(|at| cluster.kill(at));
-    cluster.configs[0].replication.force_new_cluster = true;
-    cluster.start(0).unwrap();
-    cluster.kill(0);
-    cluster.configs[0].replication.force_new_cluster = false;
-    cluster.start(0).unwrap();
-    cluster.start(1).unwrap();
-    assert!(cluster.ended(1).await.contains("was removed"));
-    cluster.grow().await;
-    let mut new = cluster.client(3).await;
-    assert_eq!(
-        (value(&mut new, "k").await.unwrap(), new.member_list().await.unwrap().members().len()),
-        ("1".to_owned(), 2)
-    );
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_data_differs_is_named_in_an_alarm() {
-    let often = Duration::from_millis(300);
-    let mut cluster = Cluster::found(3, |_, config| config.replication.corrupt_check_time = often);
-    let mut twin = Cluster::found_like(&mut cluster);
-    // Two runs with the same IDs and a log of the same form: one member of the first gets the other's directory.
-    for (cluster, value) in [(&mut twin, "wrong"), (&mut cluster, "right")] {
-        cluster.configs.iter_mut().for_each(|config| config.replication.election_timeout = Duration::from_secs(40));
-        cluster.configs[0].replication.election_timeout = Duration::from_millis(500);
-        cluster.configs.iter_mut().for_each(|config| config.replication.corrupt_check_time = Duration::from_secs(600));
-        (0..3).for_each(|at| cluster.start(at).unwrap());
-        let mut client = cluster.client(0).await;
-        let have_started =
-            |list: etcd_client::MemberListResponse| list.members().iter().all(|it| !it.client_urls().is_empty());
-        eventually("all have started", async || have_started(client.member_list().await.ok()?).then_some(())).await;
-        cluster.client(2).await.put("k", value, None).await.unwrap();
-        (0..3).for_each(|at| cluster.kill(at));
-    }
-    cluster.configs[2].data_dir = twin.configs[2].data_dir.clone();
-    cluster.configs[0].replication.corrupt_check_time = often;
-    (0..3).for_each(|at| cluster.start(at).unwrap());
-    let mut client = cluster.client(1).await;
-    let alarms = async || client.alarm(AlarmAction::Get, AlarmType::None, None).await.ok()?.alarms().first().cloned();
-    let alarm = eventually("there is an alarm", alarms).await;
-    assert_eq!((alarm.alarm(), alarm.member_id()), (AlarmType::Corrupt, cluster.id(2).await));
-    refused(client.put("k", "3", None).await, "corrupt cluster");
-    client.member_remove(alarm.member_id()).await.unwrap();
-    client.put("k", "3", None).await.unwrap();
 }
 
 #[tokio::test(flavor = "multi_thread")]

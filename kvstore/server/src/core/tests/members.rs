@@ -2,45 +2,115 @@
 
 use std::time::Duration;
 
+use prost::Message;
 use raft::eraftpb::HardState;
 
-use super::Machine;
-use crate::core::{
-    CallId, Caller, Request,
-    members::{Action, Member, MemberChange, Members},
-    state::State,
+use super::{Machine, text};
+use crate::{
+    core::{
+        Answer, CallId, Caller, Failure, Options, Request,
+        auth::Principal,
+        members::{Action, Member, MemberChange, Members},
+        message::Envelope,
+        state::{CORRUPT, State, Write},
+    },
+    pb::etcdserverpb as pb,
 };
 
-const LEARNER: u64 = 3;
+const TICK: Duration = Duration::from_millis(100);
 
-/// Lets a tick pass, and carries what has been sent until then. Answers to that wait for the next round.
-fn round(machines: &mut [Machine]) {
-    let messages: Vec<_> = machines.iter_mut().flat_map(|machine| machine.core.take_messages()).collect();
-    for message in messages {
-        let machine = &mut machines[message.to as usize - 1];
-        machine.core.handle_message(machine.now, message);
+/// Members 1 to 3, once they have a leader. The messages that `change` gets are carried if it returns true.
+struct Three {
+    machines: [Machine; 3],
+    change: Box<dyn FnMut(&mut Envelope) -> bool>,
+}
+
+impl Three {
+    fn new(learner: Option<u64>) -> Self {
+        let start = |id| {
+            let mut state = State::new(7, id);
+            let member = |id| Member { id, is_learner: Some(id) == learner, ..Member::default() };
+            state.members = Members::new((1..=3).map(member).collect());
+            Machine::with(state, HardState::default(), Vec::new())
+        };
+        let mut three = Self { machines: [1, 2, 3].map(start), change: Box::new(|_| true) };
+        three.pass(Duration::from_secs(30));
+        three
     }
-    machines.iter_mut().for_each(|machine| machine.pass(Duration::from_millis(50)));
+
+    /// The places of the leader and of the two others.
+    fn roles(&self) -> [usize; 3] {
+        let leader = self.machines.iter().position(|machine| machine.core.consensus.is_leader()).unwrap();
+        [leader, (leader + 1) % 3, (leader + 2) % 3]
+    }
+
+    /// Lets a tick pass, and carries what has been sent until then. Answers to that wait for the next round.
+    fn round(&mut self) {
+        let messages: Vec<_> = self.machines.iter_mut().flat_map(|machine| machine.core.take_messages()).collect();
+        for mut message in messages {
+            if (self.change)(&mut message) {
+                let machine = &mut self.machines[message.to as usize - 1];
+                machine.core.handle_message(machine.now, message);
+            }
+        }
+        self.machines.iter_mut().for_each(|machine| machine.pass(TICK));
+    }
+
+    fn pass(&mut self, time: Duration) {
+        (0..time.as_millis() / TICK.as_millis()).for_each(|_| self.round());
+    }
+
+    /// The answer, if it comes within so many rounds.
+    fn ask(&mut self, at: usize, request: Request, rounds: usize) -> Option<Answer> {
+        let machine = &mut self.machines[at];
+        machine.next += 1;
+        let call = CallId(machine.next);
+        machine.core.handle_request(machine.now, call, Caller::Anonymous, request);
+        (0..rounds).find_map(|_| {
+            self.round();
+            self.machines[at].core.take_answers().into_iter().find(|(of, _)| *of == call).map(|(_, answer)| answer)
+        })
+    }
+
+    fn alarms(&self, at: usize) -> Vec<(i32, u64)> {
+        self.machines[at].core.state.alarms.iter().copied().collect()
+    }
+}
+
+fn id(at: usize) -> u64 {
+    at as u64 + 1
+}
+
+fn change(action: Action, id: u64) -> Request {
+    Request::ChangeMembers(Box::new(MemberChange::new(action, Member { id, ..Member::default() })))
+}
+
+fn put(value: &str) -> pb::PutRequest {
+    pb::PutRequest { key: text("k"), value: text(value), ..Default::default() }
+}
+
+fn write(value: &str) -> Request {
+    Request::Put(put(value), put(value).encode_to_vec().into())
 }
 
 #[test]
 fn a_promotion_is_answered_once_all_count_the_new_voter() {
-    let member = |id| Member { id, is_learner: id == LEARNER, ..Member::default() };
-    let start = |id| {
-        let mut state = State::new(7, id);
-        state.members = Members::new((1..=LEARNER).map(member).collect());
-        Machine::with(state, HardState::default(), Vec::new())
-    };
-    let mut machines = [1, 2, LEARNER].map(start);
-    (0..300).for_each(|_| round(&mut machines));
-    let leader = machines.iter().position(|machine| machine.core.consensus.is_leader()).unwrap();
+    let mut three = Three::new(Some(3));
+    let [leader, ..] = three.roles();
+    three.ask(leader, change(Action::Promote, 3), 9).expect("it is answered before the deadline").unwrap();
+    assert_eq!(three.machines.map(|machine| machine.core.state.members.voters().count()), [3, 3, 3]);
+}
 
-    let promotion = Request::ChangeMembers(Box::new(MemberChange::new(Action::Promote, member(LEARNER))));
-    machines[leader].core.handle_request(machines[leader].now, CallId(1), Caller::Anonymous, promotion);
-    let answer = (0..15).find_map(|_| {
-        round(&mut machines);
-        machines[leader].core.take_answers().pop()
-    });
-    answer.expect("it is answered before the deadline").1.unwrap();
-    assert_eq!(machines.map(|machine| machine.core.state.members.voters().count()), [3, 3, 3]);
+#[test]
+fn a_member_whose_data_differs_is_named_in_an_alarm() {
+    let mut three = Three::new(None);
+    let [leader, wrong, _] = three.roles();
+    let Machine { core, now, .. } = &mut three.machines[wrong];
+    core.state.apply(*now, 1, &Principal::Store, &Write::Put(put("only here"))).unwrap();
+    three.pass(Options::default().hash_every);
+    assert_eq!(three.alarms(leader), [(CORRUPT, id(wrong))]);
+    assert_eq!(three.ask(leader, write("1"), 9), Some(Err(Failure::Corrupt)));
+    three.change = Box::new(move |message| message.to != id(wrong));
+    three.ask(leader, change(Action::Remove, id(wrong)), 20).unwrap().unwrap();
+    three.ask(leader, write("1"), 9).unwrap().unwrap();
 }

@@ -27,7 +27,7 @@ pub(super) enum NameChange {
 }
 
 /// The bytes of one file.
-#[derive(Debug, Default)]
+#[derive(Debug, Clone, Default)]
 pub(super) struct Inode {
     /// As readers see them.
     pub(super) bytes: Vec<u8>,
@@ -38,7 +38,7 @@ pub(super) struct Inode {
 }
 
 /// The whole file system.
-#[derive(Debug)]
+#[derive(Debug, Clone)]
 pub(super) struct State {
     pub(super) names: BTreeMap<PathBuf, Node>,
     durable_names: BTreeMap<PathBuf, Node>,

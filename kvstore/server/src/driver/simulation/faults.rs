@@ -1,4 +1,4 @@
-//! What goes wrong. Faults overlap freely, so at times there is no quorum; only disks are lost one at a time.
+//! What goes wrong. Faults overlap freely, so at times there is no quorum; only disks are lost one at a time, except in [`old_disks`](super::old_disks).
 
 use rand::Rng;
 
@@ -15,8 +15,11 @@ impl World {
         }
         let (at, other, time) = (self.pick(true), self.pick(false), self.random.random_range(100..5_000));
         let (kind, until, small) = (self.random.random_range(0..14), self.now + time, self.random.random_range(0..12));
+        let swaps_disk = self.has_old_disks && (kind >= 12 || self.random.random());
+        let at = self.machines.iter().position(|machine| swaps_disk && machine.image.is_some()).unwrap_or(at);
         let machine = &mut self.machines[at];
         let what = match kind {
+            _ if swaps_disk => self.swap_disk(at, time),
             0 | 1 => {
                 self.stop(at, kind == 0, time);
                 if kind == 0 { "loses power" } else { "is killed" }
@@ -75,7 +78,7 @@ impl World {
         if kind != 6 {
             self.machines.iter().for_each(|machine| machine.files.leave_room(1 << 30));
         }
-        let pause = self.random.random_range(200..2_500);
+        let pause = self.random.random_range(200..2_500).max(self.quiet_until.saturating_sub(self.now));
         self.after(pause, Event::Fault);
         Ok(())
     }

@@ -32,6 +32,8 @@ const WATCH: StreamId = StreamId(1);
 pub(super) struct Machine {
     pub(super) id: u64,
     pub(super) files: FaultyFiles,
+    /// An older copy of the disk.
+    pub(super) image: Option<FaultyFiles>,
     /// What an empty disk becomes.
     first: Members,
     process: Option<Process>,
@@ -68,6 +70,10 @@ impl Machine {
 
     pub(super) fn leads(&self) -> bool {
         self.process.as_ref().is_some_and(|process| process.store.core.consensus().is_leader())
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.process.as_ref().is_some_and(|process| process.store.core.leader() != 0)
     }
 
     /// Whether it runs, and knows that this member has run.
@@ -134,6 +140,7 @@ impl World {
         let machine = Machine {
             id,
             files,
+            image: None,
             first,
             process: None,
             run: 0,
@@ -157,7 +164,7 @@ impl World {
             listens: true,
             catch_up_entries: 10,
             hash_every: Duration::from_secs(2),
-            token_key: vec![machine.id as u8].into(),
+            token_key: u64::to_le_bytes(seed).to_vec().into(),
             ..Options::default()
         };
         let wal = WalOptions { segment_bytes: 16 << 10, prepare: Prepare::Caller, sync: true };
@@ -170,7 +177,7 @@ impl World {
         };
         let mut store = match recover(now, (machine.files.shared(), Path::new("/data")), setup, fresh) {
             Ok(store) => store,
-            Err(RecoverError::Retired(_)) if machine.is_wiped => return Ok(()),
+            Err(RecoverError::Retired(_)) if machine.is_wiped || self.has_old_disks => return Ok(()),
             Err(error) => return self.fail_on_disk(at, &error),
         };
         store.core.handle_stream(now, WATCH, StreamRequest::Open);
@@ -303,7 +310,7 @@ impl World {
         let process = machine.process.as_mut().unwrap();
         let (now, core) = (process.clock.now(now), &mut process.store.core);
         core.advance(now);
-        if !process.is_watching && core.state().auth.is_enabled() {
+        if !process.is_watching && !self.has_old_disks && core.state().auth.is_enabled() {
             let all = bytes::Bytes::from_static(&[0]);
             let create = pb::WatchCreateRequest {
                 key: all.clone(),
@@ -349,19 +356,21 @@ impl World {
     }
 
     fn halt(&mut self, at: usize, halt: &Halt) -> Verdict {
-        let (id, is_wiped) = (self.machines[at].id, self.machines[at].is_wiped);
+        let (id, is_wiped) = (self.machines[at].id, self.machines[at].is_wiped || self.has_old_disks);
         match halt {
             Halt::Removed if self.clients.may_be_removed(id) => self.reach("removed member stopped"),
-            Halt::LostData { .. } if is_wiped => {
+            Halt::LostData { .. } | Halt::OtherHistory { .. } if is_wiped => {
                 let process = self.machines[at].process.as_ref().unwrap();
                 // On a full disk the others tell it again.
                 drop(process.store.checkpoints.dir().retire("wiped"));
-                self.reach("lost data noticed");
+                let has_lost = matches!(halt, Halt::LostData { .. });
+                self.reach(if has_lost { "lost data noticed" } else { "other history noticed" });
             }
             _ => return Err(format!("no-halt: m{id}: {halt}")),
         }
         self.tell(format!("m{id} stops: {halt}"));
-        self.machines[at].is_gone = true;
+        // With another disk it may come back.
+        self.machines[at].is_gone = !self.has_old_disks;
         self.stop(at, false, Time::MAX / 2);
         Ok(())
     }

@@ -74,6 +74,10 @@ pub(super) struct World {
     pub(super) story: Vec<String>,
     pub(super) reached: BTreeMap<&'static str, u64>,
     pub(super) phase: Phase,
+    /// Members may forget what they have acknowledged, so what clients see is not judged.
+    pub(super) has_old_disks: bool,
+    /// No fault strikes before, so that a second history has time to begin.
+    pub(super) quiet_until: Time,
 }
 
 impl World {
@@ -91,6 +95,8 @@ impl World {
             story: Vec::new(),
             reached: BTreeMap::new(),
             phase: Phase::SetUp,
+            has_old_disks: false,
+            quiet_until: 0,
         }
     }
 
@@ -101,8 +107,7 @@ impl World {
         self.run_until("set-up ends", 20_000, |world| world.clients.is_set_up())?;
         self.phase = Phase::Storm;
         self.after(500, Event::Fault);
-        let end = self.now + STORM;
-        self.run_until("time passes", 2 * STORM, |world| world.now >= end)?;
+        self.run_for(STORM)?;
         self.heal();
         self.run_until("the cluster recovers", CALM, Self::is_settled)?;
         self.history.check()?;
@@ -150,7 +155,12 @@ impl World {
         }
     }
 
-    fn run_until(&mut self, what: &str, within: Time, is_done: impl Fn(&Self) -> bool) -> Verdict {
+    pub(super) fn run_for(&mut self, time: Time) -> Verdict {
+        let end = self.now + time;
+        self.run_until("time passes", 2 * time, |world| world.now >= end)
+    }
+
+    pub(super) fn run_until(&mut self, what: &str, within: Time, is_done: impl Fn(&Self) -> bool) -> Verdict {
         let end = self.now + within;
         while let Some(((at, _), event)) = self.events.pop_first().filter(|((at, _), _)| *at <= end) {
             self.now = at;

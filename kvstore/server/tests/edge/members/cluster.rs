@@ -14,7 +14,7 @@ use crate::server::{chain, get};
 pub(super) struct Cluster {
     servers: Vec<Option<Server>>,
     pub(super) configs: Vec<Config>,
-    pub(super) folder: tempfile::TempDir,
+    folder: tempfile::TempDir,
 }
 
 /// Polls until there is a value.
@@ -51,14 +51,19 @@ impl Cluster {
         cluster
     }
 
-    /// Stops and empties `other`, and returns a cluster with the same IDs and other directories. Neither runs.
-    pub(super) fn found_like(other: &mut Self) -> Self {
-        (0..other.configs.len()).for_each(|at| other.kill(at));
-        other.configs.iter().for_each(|config| std::fs::remove_dir_all(&config.data_dir).unwrap());
-        let folder = tempfile::tempdir().unwrap();
-        let moved = |config: &Config| Config { data_dir: folder.path().join(&config.name), ..config.clone() };
-        let configs: Vec<Config> = other.configs.iter().map(moved).collect();
-        Self { servers: configs.iter().map(|_| None).collect(), configs, folder }
+    /// The member must be down, as for the next two.
+    pub(super) fn copy_disk(&self, at: usize) {
+        let paths = [&self.configs[at].data_dir, &self.folder.path().join("copy")];
+        assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());
+    }
+
+    pub(super) fn empty_disk(&self, at: usize) {
+        std::fs::remove_dir_all(&self.configs[at].data_dir).unwrap();
+    }
+
+    pub(super) fn put_disk_back(&self, at: usize) {
+        self.empty_disk(at);
+        std::fs::rename(self.folder.path().join("copy"), &self.configs[at].data_dir).unwrap();
     }
 
     /// Adds a learner through the first member, and returns its place and ID. It does not run yet.

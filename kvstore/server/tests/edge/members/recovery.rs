@@ -1,0 +1,93 @@
+//! Disks that are lost or put back, and the ways on from there.
+
+use super::{
+    cluster::{Cluster, eventually},
+    value,
+};
+use crate::server::chain;
+
+/// etcd-io/etcd#2907, #3504, #20269: a member whose disk was emptied or rolled back ended in a panic of raft.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_has_lost_data_stops_for_good_and_says_what_to_do() {
+    for is_wiped in [true, false] {
+        let mut cluster = Cluster::found(3, |_, _| {});
+        let mut client = cluster.client(0).await;
+        cluster.client(2).await.put("k", "1", None).await.unwrap();
+        cluster.kill(2);
+        cluster.copy_disk(2);
+        cluster.start(2).unwrap();
+        for _ in 0..3 {
+            cluster.client(2).await.put("k", "2", None).await.unwrap();
+        }
+        cluster.kill(2);
+        if is_wiped {
+            cluster.empty_disk(2)
+        } else {
+            cluster.put_disk_back(2)
+        }
+        cluster.start(2).unwrap();
+        let said = cluster.ended(2).await;
+        assert!(said.contains("has lost data") && said.contains("add it as a new one"), "{said}");
+        assert_eq!(value(&mut client, "k").await.unwrap(), "2");
+        [0, 1].into_iter().for_each(|at| cluster.kill(at));
+        assert!(chain(&cluster.start(2).unwrap_err()).contains("has lost data"), "it needs no witness again");
+    }
+}
+
+/// k3s-io/k3s#2467: after a reset the old members still counted.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_last_member_goes_on_alone_and_grows_again() {
+    let mut cluster = Cluster::found(3, |_, _| {});
+    cluster.client(0).await.put("k", "1", None).await.unwrap();
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.configs[0].replication.force_new_cluster = true;
+    cluster.start(0).unwrap();
+    cluster.kill(0);
+    cluster.configs[0].replication.force_new_cluster = false;
+    cluster.start(0).unwrap();
+    cluster.start(1).unwrap();
+    assert!(cluster.ended(1).await.contains("was removed"));
+    cluster.grow().await;
+    let mut new = cluster.client(3).await;
+    assert_eq!(
+        (value(&mut new, "k").await.unwrap(), new.member_list().await.unwrap().members().len()),
+        ("1".to_owned(), 2)
+    );
+}
+
+/// etcd-io/etcd#9630: members answered linearizable reads with different data, and all were healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_whose_writes_the_majority_has_forgotten_stops_and_keeps_them() {
+    for are_wiped in [true, false] {
+        let mut cluster = Cluster::found(3, |_, _| {});
+        cluster.client(2).await.put("k", "first", None).await.unwrap();
+        [1, 2].into_iter().for_each(|at| cluster.kill(at));
+        cluster.copy_disk(1);
+        cluster.start(1).unwrap();
+        let mut client = cluster.client(0).await;
+        for _ in 0..20 {
+            eventually("two take a write", async || client.put("k", "forgotten", None).await.ok()).await;
+        }
+        [0, 1].into_iter().for_each(|at| cluster.kill(at));
+        if are_wiped {
+            [1, 2].into_iter().for_each(|at| cluster.empty_disk(at))
+        } else {
+            cluster.put_disk_back(1)
+        }
+        [1, 2].into_iter().for_each(|at| cluster.start(at).unwrap());
+        let mut majority = cluster.client(1).await;
+        for _ in 0..12 {
+            majority.put("k", "new", None).await.unwrap();
+        }
+
+        cluster.start(0).unwrap();
+        let said = cluster.ended(0).await;
+        assert!(said.contains("has writes that its leader") && said.contains("--force-new-cluster"), "{said}");
+        assert_eq!(value(&mut majority, "k").await.unwrap(), "new");
+        [1, 2].into_iter().for_each(|at| cluster.kill(at));
+        assert!(chain(&cluster.start(0).unwrap_err()).contains("has writes that its leader"));
+        cluster.configs[0].replication.force_new_cluster = true;
+        cluster.start(0).unwrap();
+        assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "forgotten");
+    }
+}
