@@ -1,10 +1,14 @@
-//! Members compare hashes of their keys, leases and users, and the leader raises CORRUPT for one that differs.
+//! Members compare hashes of their keys, leases and users, and the leader raises CORRUPT for one that differs or gives none.
 //!
 //! The leader appends an entry from time to time. Each member hashes its state as of that entry, and pings carry the result.
 
-use std::time::Instant;
+use std::{collections::BTreeMap, time::Instant};
 
 use super::{Core, Job, entry::Kind, hash::HashJob, message::StateHash, state::CORRUPT};
+
+/// A member may miss a hash by a restart or a snapshot. One that misses so many in a row, for so many elections, applies nothing.
+const MOST_MISSED: u32 = 3;
+const MISSED_ELECTIONS: u32 = 60;
 
 #[derive(Default)]
 pub(super) struct HashCheck {
@@ -13,6 +17,14 @@ pub(super) struct HashCheck {
     /// The log index of the last entry that asked for a hash, and of the last comparison that raised an alarm.
     asked: u64,
     alarmed: u64,
+    /// Members that had the last entries which asked for a hash, and gave none.
+    missed: BTreeMap<u64, Missed>,
+}
+
+#[derive(Clone, Copy)]
+struct Missed {
+    count: u32,
+    since: Instant,
 }
 
 impl Core {
@@ -33,13 +45,15 @@ impl Core {
     /// On the leader, at each tick.
     pub(super) fn compare_hashes(&mut self, now: Instant) {
         if !self.consensus.is_leader() || self.state.members.is_alone() {
+            self.hash_check.missed.clear();
             return;
         }
         let check = &mut self.hash_check;
         if *check.due_at.get_or_insert(now + self.options.hash_every) <= now {
             check.due_at = None;
+            self.count_missed_hashes(now);
             // One entry after the last request would be that request alone: nothing has changed.
-            if self.state.applied > check.asked {
+            if self.state.applied > self.hash_check.asked || !self.hash_check.missed.is_empty() {
                 self.append_own(Kind::Hash, 0, bytes::Bytes::new());
             }
         }
@@ -63,6 +77,26 @@ impl Core {
         self.hash_check.alarmed = own.index;
         for member in wrong {
             self.submit_alarm(now, (CORRUPT, member), true, false);
+        }
+    }
+
+    /// Before the next hash is asked for.
+    fn count_missed_hashes(&mut self, now: Instant) {
+        let asked = self.hash_check.own.index;
+        let has_entry = |id: u64| self.consensus.follower(id).is_some_and(|follower| follower.matched >= asked);
+        let silent = self.peers.rows.iter().filter(|(id, peer)| {
+            peer.hash.index < asked && asked == self.hash_check.asked && has_entry(**id) && self.is_active(now, **id)
+        });
+        let counted = silent.map(|(id, _)| {
+            let before = self.hash_check.missed.get(id).copied().unwrap_or(Missed { count: 0, since: now });
+            (*id, Missed { count: before.count + 1, ..before })
+        });
+        self.hash_check.missed = counted.collect();
+        for (member, missed) in self.hash_check.missed.clone() {
+            let is_long = now >= missed.since + MISSED_ELECTIONS * self.options.election();
+            if missed.count >= MOST_MISSED && is_long && !self.state.alarms.contains(&(CORRUPT, member)) {
+                self.submit_alarm(now, (CORRUPT, member), true, false);
+            }
         }
     }
 }

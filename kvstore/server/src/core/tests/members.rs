@@ -11,7 +11,7 @@ use crate::{
         Answer, CallId, Caller, Failure, Options, Request,
         auth::Principal,
         members::{Action, Member, MemberChange, Members},
-        message::Envelope,
+        message::{Body, Envelope, StateHash},
         state::{CORRUPT, State, Write},
     },
     pb::etcdserverpb as pb,
@@ -113,4 +113,25 @@ fn a_member_whose_data_differs_is_named_in_an_alarm() {
     three.change = Box::new(move |message| message.to != id(wrong));
     three.ask(leader, change(Action::Remove, id(wrong)), 20).unwrap().unwrap();
     three.ask(leader, write("1"), 9).unwrap().unwrap();
+}
+
+#[test]
+fn a_member_that_gives_no_hash_is_named_in_an_alarm_unless_it_is_down() {
+    let mut three = Three::new(None);
+    let ([leader, silent, _], every) = (three.roles(), Duration::from_secs(40));
+    three.machines.iter_mut().for_each(|machine| machine.core.options.hash_every = every);
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(silent)));
+    three.pass(Options::default().hash_every + 4 * every);
+    assert_eq!(three.alarms(leader), []);
+
+    three.change = Box::new(move |message| {
+        if message.from == id(silent) && matches!(message.body, Some(Body::Ping(_))) {
+            message.body = Some(Body::Ping(StateHash::default()));
+        }
+        true
+    });
+    three.pass(2 * every);
+    assert_eq!(three.alarms(leader), []);
+    three.pass(2 * every);
+    assert_eq!(three.alarms(leader), [(CORRUPT, id(silent))]);
 }
