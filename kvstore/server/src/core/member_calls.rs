@@ -32,8 +32,7 @@ const REFUSALS: [Failure; 8] = [
 
 #[derive(Default)]
 pub(super) struct MemberCalls {
-    /// Clients that wait for a member to lead, and their deadlines.
-    moves: Vec<(CallId, u64, Instant)>,
+    moves: Vec<Move>,
     /// Changes that are applied here, and not answered yet.
     spreading: Vec<Spreading>,
     /// The request ID of this member's description, and whether that was applied since the start.
@@ -43,6 +42,15 @@ pub(super) struct MemberCalls {
     stops_at: Option<Instant>,
     /// When the leader or the term last changed.
     pub(super) led_since: Option<Instant>,
+}
+
+/// A client waits for a member to lead.
+struct Move {
+    call: CallId,
+    to: u64,
+    began: Instant,
+    /// The term and the leader that were asked. Each only once, because writes wait for an election while it tries.
+    asked: Option<(u64, u64)>,
 }
 
 /// A change of the voters that others may not have heard of.
@@ -171,26 +179,36 @@ impl Core {
         if !self.state.members.conf_state(self.state.member).voters.contains(&to) {
             return Err(Failure::BadLeaderTransferee);
         }
-        self.member_calls.moves.push((call, to, now + self.options.request_timeout()));
+        self.member_calls.moves.push(Move { call, to, began: now, asked: None });
         self.continue_moves(now);
         Ok(())
     }
 
-    /// Answers those whose member leads, and asks again for the others.
+    /// Answers those whose member leads or is down, and asks the leader for the others.
     pub(super) fn continue_moves(&mut self, now: Instant) {
-        let leader = self.consensus.leader();
-        for waiting @ (call, to, deadline) in std::mem::take(&mut self.member_calls.moves) {
+        let leadership @ (_, leader) = (self.consensus.term(), self.consensus.leader());
+        for mut waiting @ Move { call, to, began, .. } in std::mem::take(&mut self.member_calls.moves) {
+            let runs = to == self.state.member || self.is_active(now, to);
             if to == leader {
                 self.answer(call, Ok(pb::MoveLeaderResponse::default().encode_to_vec().into()));
-            } else if deadline <= now {
+            } else if !runs && now >= began + self.options.election() {
+                self.answer(call, Err(Failure::BadLeaderTransferee));
+            } else if now >= began + self.options.request_timeout() {
                 self.answer(call, Err(Failure::Timeout));
             } else {
-                self.member_calls.moves.push(waiting);
-                self.consensus.hand_over_to(to);
-                if leader != 0 && leader != self.state.member {
-                    self.send(leader, Body::MoveLeader(to));
+                if runs && leader != 0 && waiting.asked.replace(leadership) != Some(leadership) {
+                    self.ask_to_hand_over(leader, to);
                 }
+                self.member_calls.moves.push(waiting);
             }
+        }
+    }
+
+    fn ask_to_hand_over(&mut self, leader: u64, to: u64) {
+        if leader == self.state.member {
+            self.consensus.hand_over_to(to)
+        } else {
+            self.send(leader, Body::MoveLeader(to))
         }
     }
 

@@ -135,3 +135,15 @@ fn a_member_that_gives_no_hash_is_named_in_an_alarm_unless_it_is_down() {
     three.pass(2 * every);
     assert_eq!(three.alarms(leader), [(CORRUPT, id(silent))]);
 }
+
+/// Regression: the hand-over began again at each tick, and all writes waited for seven seconds.
+#[test]
+fn a_move_to_a_member_that_is_down_is_refused_and_holds_no_write_up() {
+    let mut three = Three::new(None);
+    let [leader, down, _] = three.roles();
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(down)));
+    three.pass(Duration::from_secs(2));
+    assert_eq!(three.ask(leader, Request::MoveLeader(id(down)), 1), None);
+    three.ask(leader, write("1"), 5).expect("it does not wait").unwrap();
+    assert_eq!(three.ask(leader, Request::MoveLeader(id(down)), 12), Some(Err(Failure::BadLeaderTransferee)));
+}
