@@ -116,12 +116,21 @@ impl Driver {
                 shared_core.wait(&mut locked);
             }
             if locked.stopping {
-                return if locked.has_panicked { Err(Stopped::Panicked) } else { Ok(()) };
+                return if locked.has_panicked { Err(Stopped::Panicked) } else { self.write_commit(&mut locked) };
             }
             more = self.run_once(&mut locked)?;
             // If there is more to do, threads that wait for the lock get it first.
             shared_core.deliver(locked);
         }
+    }
+
+    /// Lets the next start serve all that this run has served, also without a leader. The only member needs none.
+    fn write_commit(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<(), Stopped> {
+        if locked.core.state().members.is_alone() || locked.core.stopped().is_some() {
+            return Ok(());
+        }
+        locked.core.sync_commit();
+        self.write(locked).map(drop).map_err(|error| Stopped::Disk(Box::new(error)))
     }
 
     /// One iteration: write, apply, checkpoint. Returns true if there is more to do at once.

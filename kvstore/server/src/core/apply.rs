@@ -45,6 +45,11 @@ impl Core {
         self.consensus.next_write()
     }
 
+    /// Makes the commit index part of the next write, and that write due.
+    pub(crate) fn sync_commit(&mut self) {
+        self.consensus.sync_commit();
+    }
+
     /// A log entry to write. Its data is empty if raft created the entry.
     pub(crate) fn entry(&self, index: u64) -> Option<&raft::eraftpb::Entry> {
         self.consensus.log().get(index)

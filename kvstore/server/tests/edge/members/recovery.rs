@@ -1,5 +1,7 @@
 //! Disks that are lost or put back, and the ways on from there.
 
+use etcd_client::{GetOptions, MemberListResponse};
+
 use super::{
     cluster::{Cluster, eventually},
     value,
@@ -90,4 +92,17 @@ async fn a_member_whose_writes_the_majority_has_forgotten_stops_and_keeps_them()
         cluster.start(0).unwrap();
         assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "forgotten");
     }
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_that_starts_without_a_leader_has_the_last_write_that_it_served() {
+    let mut cluster = Cluster::found(3, |_, _| {});
+    let mut client = cluster.client(0).await;
+    let have_started = |list: MemberListResponse| list.members().iter().all(|it| !it.client_urls().is_empty());
+    eventually("all have started", async || have_started(client.member_list().await.ok()?).then_some(())).await;
+    client.put("k", "1", None).await.unwrap();
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.start(0).unwrap();
+    let read = cluster.client(0).await.get("k", Some(GetOptions::new().with_serializable())).await;
+    assert_eq!(read.unwrap().count(), 1);
 }
