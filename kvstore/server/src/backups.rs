@@ -113,14 +113,16 @@ impl Backups {
         let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
         let path = self.dir.join(format!("{PREFIX}{taken:014}-{}{SUFFIX}", summary.revision));
         file.keep(&path).map_err(shown)?;
-        self.prune().map_err(shown)?;
+        self.prune(&path).map_err(shown)?;
         Ok(path)
     }
 
-    /// File names begin with the time, so sorting by name sorts by age.
-    fn prune(&self) -> std::io::Result<()> {
+    /// File names begin with the time. Those with a later one than the `newest` are of another clock, and go first.
+    fn prune(&self, newest: &Path) -> std::io::Result<()> {
         let mut names = saved(&self.dir)?;
         names.sort_unstable();
+        let up_to_newest = names.partition_point(|name| name.as_path() <= newest);
+        names.rotate_left(up_to_newest);
         let surplus = names.len().saturating_sub(self.keep.max(1));
         names[..surplus].iter().try_for_each(fs::remove_file)
     }
@@ -161,5 +163,21 @@ mod tests {
         assert_eq!(mode(&path("snapshot-00000000000001-5.db")), 0o600);
         assert_eq!(mode(&path("notes")), 0o644, "it is not ours");
         assert_eq!(fs::read_dir(&backups.dir).unwrap().count(), 2);
+    }
+
+    /// Regression: after the clock had been ahead, each new snapshot was removed at once.
+    #[test]
+    fn the_newest_is_kept_whatever_the_clock_once_said() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = Backups { dir: dir.path().to_owned(), every: Duration::from_secs(1), keep: 2 };
+        let path = |time: u8| backups.dir.join(format!("snapshot-{time:014}-5.db"));
+        for (time, kept) in [(90, [90].as_slice()), (91, &[90, 91]), (10, &[10, 91]), (11, &[10, 11]), (12, &[11, 12])]
+        {
+            fs::write(path(time), "").unwrap();
+            backups.prune(&path(time)).unwrap();
+            let mut found = saved(&backups.dir).unwrap();
+            found.sort();
+            assert_eq!(found, Vec::from_iter(kept.iter().map(|time| path(*time))));
+        }
     }
 }
