@@ -18,7 +18,7 @@ use super::{
     leases::{LeaseRow, Leases},
     members::Members,
     state::State,
-    store::{KeyDump, Store, VersionDump},
+    store::{DumpCursor, DumpScope, KeyDump, Store, VersionDump},
 };
 
 /// The version of these frames.
@@ -29,6 +29,8 @@ const WITHOUT_USERS: u32 = 1;
 /// A frame is complete when it reaches either limit: about a millisecond of work.
 const FRAME_BYTES: usize = 256 << 10;
 const FRAME_KEYS: usize = 1_000;
+/// A key with more history is spread over frames. 0.3.0 cannot read that, so it is as much as a member can afford to copy at once.
+const WHOLE_KEY_BYTES: usize = 64 << 20;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Head {
@@ -82,6 +84,9 @@ struct KeyRow {
     key: Bytes,
     #[prost(message, repeated, tag = "2")]
     versions: Vec<VersionRow>,
+    /// The rows before and after it may have the same key.
+    #[prost(bool, tag = "3")]
+    is_part: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -119,8 +124,8 @@ pub(crate) enum CheckpointError {
 #[derive(Debug)]
 pub(crate) struct Checkpointer {
     head: Option<Head>,
-    revision: i64,
-    next: Option<Bytes>,
+    scope: DumpScope,
+    next: Option<DumpCursor>,
 }
 
 // === impl Checkpointer ===
@@ -151,7 +156,13 @@ impl Checkpointer {
             members,
             over_quota: state.over_quota.iter().copied().collect(),
         };
-        Self { head: Some(head), revision: state.store.revision(), next: Some(Bytes::from_static(&[0])) }
+        let scope = DumpScope { from_revision: i64::MIN, to_revision: head.revision, whole_bytes: WHOLE_KEY_BYTES };
+        Self { head: Some(head), scope, next: Some(DumpCursor::default()) }
+    }
+
+    /// Spreads only keys with more bytes of history over frames.
+    pub(crate) fn with_whole_keys_up_to(self, whole_bytes: usize) -> Self {
+        Self { scope: DumpScope { whole_bytes, ..self.scope }, ..self }
     }
 
     /// The next frame; `None` at the end.
@@ -161,7 +172,7 @@ impl Checkpointer {
         }
         let start = self.next.take()?;
         let (mut keys, mut bytes) = (Keys::default(), 0);
-        self.next = state.store.dump(&start, self.revision, |dump| {
+        self.next = state.store.dump(&start, self.scope, |dump| {
             bytes += dump.key.len() + dump.versions.iter().map(|version| version.value.len()).sum::<usize>();
             keys.keys.push(dump.into());
             let full = bytes >= FRAME_BYTES || keys.keys.len() >= FRAME_KEYS;
@@ -208,7 +219,8 @@ pub(crate) fn load<E: From<CheckpointError>>(
     });
     let mut unordered = None;
     let keys = keys.flatten().map_while(|row| {
-        if row.key <= last || row.versions.is_empty() {
+        let is_in_order = row.key > last || (row.is_part && row.key == last);
+        if !is_in_order || row.versions.is_empty() {
             unordered = Some(String::from_utf8_lossy(&row.key).into_owned());
             return None;
         }
@@ -248,7 +260,7 @@ impl From<KeyDump> for KeyRow {
             lease: version.lease,
             value: version.value,
         });
-        Self { key: dump.key, versions: versions.collect() }
+        Self { key: dump.key, versions: versions.collect(), is_part: dump.is_part }
     }
 }
 
@@ -262,6 +274,6 @@ impl From<KeyRow> for KeyDump {
             lease: version.lease,
             value: version.value,
         });
-        Self { key: row.key, versions: versions.collect() }
+        Self { key: row.key, versions: versions.collect(), is_part: row.is_part }
     }
 }

@@ -2,20 +2,24 @@
 
 use std::ops::ControlFlow;
 
-use bytes::Bytes;
 use prost::Message;
 
-use super::{Answer, Failure, state::State, store::KeyDump};
+use super::{
+    Answer, Failure,
+    state::State,
+    store::{DumpCursor, DumpScope, KeyDump, PART_BYTES},
+};
 use crate::pb::etcdserverpb as pb;
 
-/// Keys hashed per step.
+/// A step ends at either limit.
 const KEYS_A_STEP: usize = 500;
+const BYTES_A_STEP: usize = 4 << 20;
 
 #[derive(Debug)]
 pub(crate) struct HashJob {
     revision: i64,
     compacted: i64,
-    next: Bytes,
+    next: DumpCursor,
     hash: u32,
 }
 
@@ -23,7 +27,7 @@ pub(crate) struct HashJob {
 
 impl HashJob {
     pub(crate) fn new(state: &State, revision: i64) -> Self {
-        Self { revision, compacted: state.store.compacted(), next: Bytes::from_static(&[0]), hash: 0 }
+        Self { revision, compacted: state.store.compacted(), next: DumpCursor::default(), hash: 0 }
     }
 
     /// The compact revision and the hash, after the last step.
@@ -40,11 +44,18 @@ impl HashJob {
             *self = Self::new(state, self.revision);
         }
         let (compacted, mut hash) = (self.compacted, self.hash);
-        let mut keys = 0;
-        let next = state.store.dump(&self.next, self.revision, |key| {
+        let (mut keys, mut bytes) = (0, 0);
+        // The result must not depend on how much compaction has freed already.
+        let scope = DumpScope { from_revision: compacted, to_revision: self.revision, whole_bytes: PART_BYTES };
+        let next = state.store.dump(&self.next, scope, |key| {
             hash = add(hash, compacted, &key);
             keys += 1;
-            if keys == KEYS_A_STEP { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
+            bytes += key.versions.iter().map(|version| version.value.len()).sum::<usize>();
+            if keys == KEYS_A_STEP || bytes >= BYTES_A_STEP {
+                ControlFlow::Break(())
+            } else {
+                ControlFlow::Continue(())
+            }
         });
         self.hash = hash;
         match next {
@@ -73,11 +84,9 @@ impl State {
     }
 }
 
-/// Adds the versions of a key that can still be read. The result does not depend on how much compaction has freed
-/// already.
+/// Adds the versions of a key that can still be read.
 fn add(mut hash: u32, compacted: i64, dump: &KeyDump) -> u32 {
-    let visible = dump.versions.iter().rposition(|version| version.revision <= compacted).unwrap_or(0);
-    for version in &dump.versions[visible..] {
+    for version in &dump.versions {
         if version.version == 0 && version.revision <= compacted {
             continue;
         }

@@ -169,6 +169,11 @@ impl Core {
         self.peers.rows.get(&id).and_then(|peer| peer.heard_at).is_some_and(|at| now <= at + self.options.election())
     }
 
+    /// As far as its last message shows.
+    pub(super) fn runs_0_3(&self, id: u64) -> bool {
+        self.peers.rows.get(&id).is_some_and(|peer| peer.tip.is_none())
+    }
+
     /// Drops applied entries that no follower needs.
     pub(super) fn trim_log(&mut self, now: Instant) {
         let applied = self.state.applied;

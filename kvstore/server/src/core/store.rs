@@ -29,7 +29,7 @@ use versions::Versions;
 
 pub(crate) use history::VersionPlace;
 pub(crate) use keys::KeyId;
-pub(crate) use load::{KeyDump, VersionDump};
+pub(crate) use load::{DumpCursor, DumpScope, KeyDump, PART_BYTES, VersionDump};
 pub(crate) use read::{Kv, Order, Page, RevisionFilter};
 pub(crate) use write::Change;
 

@@ -19,7 +19,7 @@ use crate::{
 pub(super) const PROTOCOL: u32 = 1;
 /// Limit of a [`Hello`] and a [`Welcome`].
 pub(super) const GREETING_BYTES: u32 = 64 << 10;
-/// Limit of later frames. One holds all versions of a key.
+/// Limit of later frames. One of 0.3.0 holds all versions of a key.
 pub(super) const FRAME_BYTES: u32 = 1 << 30;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Enumeration)]

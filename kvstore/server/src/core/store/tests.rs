@@ -92,7 +92,8 @@ fn read(store: &Store, span: &Span, revision: i64) -> Vec<(Vec<u8>, Vec<u8>, i64
 
 fn reload(store: &Store) -> Store {
     let mut keys = Vec::new();
-    let end = store.dump(&Bytes::from_static(&[0]), store.revision(), |dump| {
+    let scope = super::DumpScope { from_revision: i64::MIN, to_revision: store.revision(), whole_bytes: 100 };
+    let end = store.dump(&super::DumpCursor::default(), scope, |dump| {
         keys.push(dump);
         ControlFlow::Continue(())
     });

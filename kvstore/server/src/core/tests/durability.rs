@@ -1,8 +1,10 @@
 //! A checkpoint and the log behind it are the state: at any point, under load, whatever compaction does meanwhile.
 
 use proptest::prelude::*;
+use raft::eraftpb::HardState;
 
 use super::{Machine, load};
+use crate::core::checkpoint::Checkpointer;
 
 #[derive(Debug, Clone)]
 enum Step {
@@ -94,4 +96,31 @@ proptest! {
             prop_assert_eq!(keys(one), keys(other));
         }
     }
+}
+
+/// Regression: all versions of a key were copied into one frame, and one of over 1 GiB reached no new member.
+#[test]
+fn a_long_history_is_spread_over_frames_and_comes_back_whole() {
+    let mut machine = Machine::new();
+    machine.grant(9, 100);
+    machine.put("a", "before");
+    for round in 0..40 {
+        machine.put_leased("long", &format!("{round:02}").repeat(30_000), if round < 30 { 9 } else { 0 });
+    }
+    machine.put_leased("z", "after", 9);
+    let hash = machine.core.state.hash();
+    let mut checkpointer = Checkpointer::new(&machine.core.state).with_whole_keys_up_to(1 << 20);
+    let mut frames = Vec::new();
+    while let Some(frame) = checkpointer.next(&machine.core.state) {
+        assert!(frame.len() < 400_000, "a frame of {} bytes", frame.len());
+        frames.push(frame);
+        machine.put("long", "too late");
+    }
+
+    let mut loaded = Machine::with(load(machine.now, frames), HardState::default(), Vec::new());
+    assert_eq!(loaded.core.state.hash(), hash);
+    loaded.pass(std::time::Duration::from_secs(101));
+    assert_eq!(loaded.keys(), ["a", "long"], "only the last version says which lease a key has");
+    loaded.compact(loaded.core.state.store.revision());
+    assert!(loaded.core.state.store.size() < 100_000, "all parts are freed");
 }
