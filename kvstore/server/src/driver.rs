@@ -226,7 +226,7 @@ impl Driver {
         if self.checkpoints.is_writing() {
             return Ok(self.checkpoints.send_next_frame(&mut locked.core));
         }
-        if self.checkpoints.is_due(now, locked.core.state().applied, self.wal.segments()) {
+        if self.checkpoints.is_due(now, locked.core.state(), &self.wal) {
             self.checkpoints.begin(&mut locked.core)?;
         }
         Ok(self.checkpoints.is_writing())

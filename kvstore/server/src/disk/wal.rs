@@ -214,6 +214,11 @@ impl Wal {
         self.sealed.len() + 1
     }
 
+    /// About the size of the segments that are full.
+    pub(crate) fn sealed_bytes(&self) -> u64 {
+        self.sealed.len() as u64 * self.options.segment_bytes
+    }
+
     /// The latest failure to prepare the next segment or to remove old ones, such as a full disk. It is reported while
     /// the active segment still has space, so that the caller can refuse writes before the log must stop.
     pub(crate) fn take_housekeeping_failure(&mut self) -> Option<DiskError> {

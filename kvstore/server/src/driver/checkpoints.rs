@@ -9,11 +9,12 @@ use std::{
 
 use super::SnapshotInbox;
 use crate::{
-    core::Core,
-    disk::{CheckpointWriter, DataDir, DiskError, Identity},
+    core::{Core, state::State},
+    disk::{CheckpointWriter, DataDir, DiskError, Identity, Wal},
 };
 
-/// Start a checkpoint when the WAL has more segments than this since the last one. Bounds how much a start must replay.
+/// A checkpoint waits until the WAL has more segments than this, and two thirds of the state's size. So checkpoints write at most
+/// one and a half times what the WAL does, and a start replays less than it loads.
 const SEGMENTS: usize = 4;
 /// Frames that may wait for the disk.
 const FRAMES: usize = 4;
@@ -27,6 +28,7 @@ pub(crate) struct Checkpoints {
     identity: Identity,
     /// Log index of the last checkpoint.
     last: u64,
+    /// When to try again, if the last one had no room.
     not_before: Option<Instant>,
     writing: Option<InProgress>,
 }
@@ -79,11 +81,12 @@ impl Checkpoints {
 
     /// The leader's snapshot becomes the last checkpoint. Waits until the one in progress is discarded or complete.
     pub(super) fn give_way(&mut self, index: u64) {
-        (self.writing, self.last) = (None, index);
+        (self.writing, self.last, self.not_before) = (None, index, None);
     }
 
-    pub(super) fn is_due(&self, now: Instant, applied: u64, segments: usize) -> bool {
-        segments > SEGMENTS && applied > self.last && self.not_before.is_none_or(|not_before| now >= not_before)
+    pub(super) fn is_due(&self, now: Instant, state: &State, wal: &Wal) -> bool {
+        let is_long = wal.segments() > SEGMENTS && wal.sealed_bytes() >= state.size() / 3 * 2;
+        state.applied > self.last && self.not_before.map_or(is_long, |not_before| now >= not_before)
     }
 
     /// Whether frames remain to be sent to the thread.
@@ -149,7 +152,7 @@ impl Checkpoints {
         let index = writing.index;
         match writing.join() {
             Ok(()) => {
-                self.last = index;
+                (self.last, self.not_before) = (index, None);
                 tracing::info!(index, "a checkpoint was written");
                 Ok(Some(CheckpointOutcome::Written(index)))
             }

@@ -1,5 +1,6 @@
 //! The driver on a failing disk: what it acknowledged must exist afterwards, whatever happened.
 
+mod checkpoints;
 mod crashes;
 mod full;
 mod snapshots;
