@@ -17,6 +17,8 @@ pub(crate) struct Options {
     pub(crate) election_ticks: usize,
     /// Applied entries that are kept for followers that lag.
     pub(crate) catch_up_entries: u64,
+    /// With more bytes of entries in memory, a follower that lags gets a snapshot.
+    pub(crate) log_bytes: usize,
     pub(crate) max_learners: usize,
     /// Refuses changes of members that would leave no quorum.
     pub(crate) strict_changes: bool,
@@ -34,6 +36,7 @@ impl Default for Options {
             tick: Duration::from_millis(100),
             election_ticks: 10,
             catch_up_entries: 5_000,
+            log_bytes: 128 << 20,
             max_learners: 1,
             strict_changes: true,
             hash_every: Duration::from_secs(300),

@@ -187,7 +187,11 @@ impl Core {
         let spare = if self.state.members.is_alone() { 0 } else { self.options.catch_up_entries };
         // Without the first entry a new member starts from a snapshot, which tells it the members.
         let unneeded = needed.min(applied.saturating_sub(spare)).max(1);
-        self.consensus.log_mut().forget(unneeded, applied);
+        let (log, usual_bytes) = (self.consensus.log_mut(), self.options.log_bytes);
+        log.shrink(unneeded.min(applied), 0);
+        let backlog = self.transfers.backlog(if needed < applied { log.bytes() } else { 0 }, usual_bytes);
+        log.shrink(backlog.map_or(applied, |backlog| backlog.after_index), usual_bytes);
+        log.shrink(applied, backlog.map_or(usual_bytes, |backlog| backlog.most_bytes));
     }
 
     fn others(&self) -> impl Iterator<Item = u64> + '_ {

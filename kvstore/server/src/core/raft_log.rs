@@ -7,9 +7,6 @@ use raft::{
     eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata},
 };
 
-/// Applied entries are dropped once the log has more bytes, whoever still needs them.
-const MAX_BYTES: usize = 128 << 20;
-
 #[derive(Debug)]
 pub(crate) struct RaftLog {
     /// As it was at the start.
@@ -58,12 +55,13 @@ impl RaftLog {
         self.entries.get(index.checked_sub(self.before.0 + 1)? as usize)
     }
 
-    /// Removes the entries up to `unneeded`, and if the log is too large, more of those up to `applied`.
-    pub(crate) fn forget(&mut self, unneeded: u64, applied: u64) {
-        while let Some(entry) = self.entries.front()
-            && entry.index <= applied
-            && (entry.index <= unneeded || self.bytes > MAX_BYTES)
-        {
+    pub(crate) fn bytes(&self) -> usize {
+        self.bytes
+    }
+
+    /// Removes entries up to this index, which must be applied, until the log has at most so many bytes.
+    pub(crate) fn shrink(&mut self, up_to: u64, most_bytes: usize) {
+        while let Some(entry) = self.entries.front().filter(|entry| entry.index <= up_to && self.bytes > most_bytes) {
             self.before = (entry.index, entry.term);
             self.bytes -= cost(entry);
             self.entries.pop_front();

@@ -31,9 +31,19 @@ struct Running {
     frames: Option<Checkpointer>,
 }
 
+/// The entries that were written since a transfer began. Its follower needs them all, or it would get the next snapshot, and so on.
+#[derive(Clone, Copy)]
+pub(super) struct Backlog {
+    pub(super) after_index: u64,
+    /// What the log may hold because of them.
+    pub(super) most_bytes: usize,
+}
+
 #[derive(Default)]
 pub(super) struct Transfers {
     running: BTreeMap<u64, Running>,
+    /// Of the transfers that have arrived.
+    arrived: Option<Backlog>,
     new: Vec<Transfer>,
 }
 
@@ -42,6 +52,16 @@ pub(super) struct Transfers {
 impl Transfers {
     pub(super) fn oldest_index(&self) -> Option<u64> {
         self.running.values().map(|running| running.index).min()
+    }
+
+    /// While a transfer runs, nothing is compacted, so the quota bounds the backlog. Afterwards it must shrink. `needed_bytes` is the
+    /// size of the log, or 0 if all followers have caught up.
+    pub(super) fn backlog(&mut self, needed_bytes: usize, usual_bytes: usize) -> Option<Backlog> {
+        let shrunk = |it: Backlog| Backlog { most_bytes: it.most_bytes.min(needed_bytes + usual_bytes / 2), ..it };
+        self.arrived = self.arrived.map(shrunk).filter(|backlog| backlog.most_bytes > usual_bytes);
+        let Some(index) = self.oldest_index() else { return self.arrived };
+        let after_index = self.arrived.map_or(index, |arrived| arrived.after_index.min(index));
+        Some(Backlog { after_index, most_bytes: usize::MAX })
     }
 
     pub(super) fn is_reading(&self) -> bool {
@@ -70,7 +90,11 @@ impl Core {
     pub(crate) fn end_transfer(&mut self, id: u64, has_arrived: bool) {
         if let Some(running) = self.transfers.running.remove(&id) {
             self.consensus.report_snapshot(running.to, has_arrived);
-            self.counts.snapshots_sent += u64::from(has_arrived);
+            if has_arrived {
+                self.counts.snapshots_sent += 1;
+                let after_index = self.transfers.arrived.map_or(running.index, |it| it.after_index.min(running.index));
+                self.transfers.arrived = Some(Backlog { after_index, most_bytes: usize::MAX });
+            }
         }
     }
 

@@ -27,6 +27,7 @@ pub(super) fn options(config: &Config) -> Options {
         strict_changes: replication.strict_reconfig_check,
         hash_every: replication.corrupt_check_time,
         token_key: rand::random::<[u8; 32]>().to_vec().into(),
+        ..Options::default()
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use prost::Message;
 use raft::eraftpb::HardState;
 
-use super::{Machine, text};
+use super::{Machine, load, text};
 use crate::{
     core::{
         Answer, CallId, Caller, Failure, Options, Request,
@@ -146,4 +146,31 @@ fn a_move_to_a_member_that_is_down_is_refused_and_holds_no_write_up() {
     assert_eq!(three.ask(leader, Request::MoveLeader(id(down)), 1), None);
     three.ask(leader, write("1"), 5).expect("it does not wait").unwrap();
     assert_eq!(three.ask(leader, Request::MoveLeader(id(down)), 12), Some(Err(Failure::BadLeaderTransferee)));
+}
+
+/// etcd-io/etcd#2698: more was written during a transfer than the log keeps, so the next snapshot followed.
+#[test]
+fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
+    const LOG_BYTES: usize = 10_000;
+    let mut three = Three::new(None);
+    let [leader, away, _] = three.roles();
+    three.machines[leader].core.options.log_bytes = LOG_BYTES;
+    let write_much =
+        |three: &mut Three| (0..30).for_each(|_| drop(three.ask(leader, write(&"x".repeat(1_000)), 9).unwrap()));
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(away)));
+    write_much(&mut three);
+    three.change = Box::new(|_| true);
+    three.pass(Duration::from_secs(1));
+    let transfer = three.machines[leader].core.take_transfers().pop().unwrap();
+    write_much(&mut three);
+
+    let core = &mut three.machines[leader].core;
+    let frames = std::iter::from_fn(|| core.next_transfer_frame(transfer.id).unwrap()).collect();
+    let Machine { core, now, .. } = &mut three.machines[away];
+    core.install(*now, transfer.envelope, load(*now, frames));
+    three.machines[leader].core.end_transfer(transfer.id, true);
+    three.pass(Duration::from_secs(3));
+    assert!(three.machines[leader].core.take_transfers().is_empty());
+    assert_eq!(three.machines[away].core.state.hash(), three.machines[leader].core.state.hash());
+    assert!(three.machines[leader].core.consensus.log().bytes() <= LOG_BYTES, "the leader lets the entries go");
 }
