@@ -26,6 +26,8 @@ mod tests;
 pub(crate) use checkpoint::{Checkpoint, CheckpointWriter};
 pub(crate) use data_dir::{DataDir, Existing, RETIRED, Recovered};
 pub(crate) use error::DiskError;
+#[cfg(test)]
+pub(crate) use files::Mode;
 pub(crate) use files::{RealFiles, SharedFiles};
 #[cfg(test)]
 pub(crate) use snapshot::SnapshotWriter;

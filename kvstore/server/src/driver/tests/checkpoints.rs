@@ -3,6 +3,7 @@
 use std::{collections::BTreeMap, path::Path};
 
 use super::{FaultyFiles, Running};
+use crate::disk::Mode;
 
 /// Regression: all data was written again for every four segments of the log.
 #[test]
@@ -15,7 +16,7 @@ fn checkpoints_write_in_proportion_to_the_clients() {
         store.put(&format!("k{number:05}"), &VALUE).unwrap();
         for name in files.list(dir).unwrap().into_iter().filter(|name| name.ends_with(".checkpoint")) {
             // The next one may have replaced it.
-            if let Ok(file) = files.open(&dir.join(&name), crate::disk::Mode::Read) {
+            if let Ok(file) = files.open(&dir.join(&name), Mode::Read) {
                 sizes.insert(name, file.len().unwrap() as usize);
             }
         }

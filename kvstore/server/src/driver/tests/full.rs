@@ -79,7 +79,8 @@ fn checkpoint_without_room_refuses_puts_before_the_log_has_none() {
         store.put(&format!("k{number:05}"), &[1; 1_000]).unwrap();
     }
     let before = fake.room();
-    fake.leave_room(8 * SEGMENT);
+    // Enough for the log until the next checkpoint is due, but not for that.
+    fake.leave_room(38 * SEGMENT);
     let refused = (0..MANY).find_map(|number| store.put(&format!("k{:05}", number % 400), &[2; 1_000]).err());
     assert_eq!(refused, Some(Failure::NoSpace));
     assert!(fake.room() >= SEGMENT, "{} bytes: the log itself ran out of room", fake.room());
