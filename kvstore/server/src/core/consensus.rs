@@ -230,6 +230,13 @@ impl Consensus {
         self.node.snap().is_some()
     }
 
+    /// A snapshot is newer than raft takes it to be. It would otherwise go on with entries that are gone, and so with the next snapshot.
+    pub(crate) fn begin_snapshot(&mut self, to: u64, index: u64) {
+        if let Some(follower) = self.node.raft.mut_prs().get_mut(to).filter(|follower| follower.pending_snapshot != 0) {
+            follower.pending_snapshot = index;
+        }
+    }
+
     pub(crate) fn report_snapshot(&mut self, to: u64, has_arrived: bool) {
         self.node.report_snapshot(to, if has_arrived { SnapshotStatus::Finish } else { SnapshotStatus::Failure });
     }

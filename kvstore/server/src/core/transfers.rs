@@ -128,6 +128,7 @@ impl Core {
         }
         let (id, to, frames) = (self.next_id(), message.to, Checkpointer::new(&self.state));
         let frames = Some(if self.runs_0_3(to) { frames.with_whole_keys_up_to(usize::MAX) } else { frames });
+        self.consensus.begin_snapshot(to, self.state.applied);
         self.transfers.running.retain(|_, running| running.to != to);
         self.transfers.running.insert(id, Running { to, index: self.state.applied, frames });
         let envelope = self.envelope(to, Body::Raft(message.into()));
