@@ -36,6 +36,7 @@ mod proposals;
 pub(crate) mod raft_log;
 mod reads;
 mod request;
+mod room;
 mod snapshot;
 mod span;
 pub(crate) mod state;
@@ -138,6 +139,7 @@ pub(crate) struct Core {
     snapshotting: bool,
     /// The request ID of the last change of the NOSPACE alarm that this member proposed.
     space_alarm: Option<u64>,
+    lacks_room: bool,
     answers: Vec<(CallId, Answer)>,
     audits: Vec<Audit>,
     counts: Counts,
@@ -186,6 +188,7 @@ impl Core {
             checkpointer: None,
             snapshotting: false,
             space_alarm: None,
+            lacks_room: false,
             answers: Vec::new(),
             audits: Vec::new(),
             counts: Counts::default(),
@@ -276,6 +279,7 @@ impl Core {
         self.expire_leases(now);
         self.tick_members(now);
         self.compare_hashes(now);
+        self.share_room(now);
         self.ping();
         self.hub.notify(now, self.header());
     }

@@ -27,7 +27,10 @@ mod simulation;
 #[cfg(test)]
 mod tests;
 
-use std::{sync::Arc, time::Instant};
+use std::{
+    sync::Arc,
+    time::{Duration, Instant},
+};
 
 use parking_lot::MutexGuard;
 
@@ -49,6 +52,9 @@ pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
 pub use recover::{RecoverError, force_new_cluster, has_member, is_retired};
 pub(crate) use shared_core::SharedCore;
 
+/// Time between two tries whether a full disk has room again.
+const TRY_FOR_ROOM: Duration = Duration::from_millis(250);
+
 /// Why the store ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Stopped {
@@ -66,6 +72,7 @@ pub(crate) struct Driver {
     checkpoints: Checkpoints,
     snapshots: Snapshots,
     compaction: AutoCompaction,
+    tried_for_room: Instant,
     shared: Arc<SharedState>,
 }
 
@@ -78,7 +85,8 @@ impl Driver {
     pub(crate) fn new(recovered: Recovered, compaction: AutoCompaction, shared: Arc<SharedState>) -> Self {
         let Recovered { core, wal, checkpoints } = recovered;
         let shared_core = SharedCore::new(core, shared.clone());
-        Self { shared_core, wal, checkpoints, snapshots: Snapshots::default(), compaction, shared }
+        let (snapshots, tried_for_room) = (Snapshots::default(), Instant::now());
+        Self { shared_core, wal, checkpoints, snapshots, compaction, tried_for_room, shared }
     }
 
     /// The handle by which connections send requests.
@@ -183,8 +191,11 @@ impl Driver {
         // Followers write at the same time.
         locked.send_to_peers();
         locked.is_writing = true;
-        let began = Instant::now();
+        let (began, has_others) = (Instant::now(), !locked.core.state().members.is_alone());
         MutexGuard::unlocked(locked, || {
+            if has_others {
+                self.wait_for_room()?;
+            }
             if let Some(install) = &write.install {
                 tracing::info!(index = install.index, "took the leader's snapshot");
                 self.checkpoints.give_way(install.index);
@@ -198,18 +209,45 @@ impl Driver {
         Ok(())
     }
 
-    /// Raises the NOSPACE alarm if there is no space for the next WAL segment, which is prepared when the current one
-    /// is half full. From then on only requests that free space are accepted, and the rest of the segment is reserved
-    /// for them. The alarm stays until an operator frees space and disarms it.
+    /// Reports that there is no space for the next WAL segment, which is prepared when the current one is half full. The rest of
+    /// the segment then serves for requests that free space.
     fn check_disk_space(&mut self, locked: &mut LockedCore) {
-        let Some(error) = self.wal.take_housekeeping_failure() else { return };
-        if !(error.is_full() && locked.core.is_full()) {
-            let error = &error as &dyn std::error::Error;
-            tracing::error!(error, "the log's next segment cannot be prepared, or old ones not removed");
+        if let Some(error) = self.wal.take_housekeeping_failure() {
+            if !(error.is_full() && locked.core.lacks_room()) {
+                let error = &error as &dyn std::error::Error;
+                tracing::error!(error, "the log's next segment cannot be prepared, or old ones not removed");
+            }
+            if error.is_full() {
+                locked.report_full_disk();
+            }
+        } else if locked.core.lacks_room() && !self.checkpoints.lacks_room() && self.finds_room(locked) {
+            tracing::info!("the disk has room again");
+            locked.core.report_room();
         }
-        if error.is_full() {
-            locked.raise_no_space();
+    }
+
+    /// The only member tries again only with a write, so that a failure from before does not undo `alarm disarm`.
+    fn finds_room(&mut self, locked: &LockedCore) -> bool {
+        let has_spare = self.wal.has_spare();
+        if !has_spare && !locked.core.state().members.is_alone() && self.tried_for_room.elapsed() >= TRY_FOR_ROOM {
+            self.tried_for_room = Instant::now();
+            self.wal.prepare_spare();
         }
+        has_spare
+    }
+
+    /// With other members, a write waits until the disk has room for it. The lock must not be held.
+    fn wait_for_room(&mut self) -> Result<(), DiskError> {
+        while let Err(error) = self.wal.make_room() {
+            let mut locked = self.shared_core.lock();
+            if !error.is_full() || locked.stopping || locked.core.stopped().is_some() {
+                return Err(error);
+            }
+            locked.report_full_disk();
+            drop(locked);
+            std::thread::sleep(TRY_FOR_ROOM);
+        }
+        Ok(())
     }
 
     /// Continues the checkpoint by a few frames, and starts the next snapshot. Returns true if there is more to do at
@@ -220,7 +258,7 @@ impl Driver {
         self.snapshots.start_next(&self.shared_core, &self.shared);
         match self.checkpoints.finished(now, &mut locked.core)? {
             Some(CheckpointOutcome::Written(index)) => self.wal.release(index)?,
-            Some(CheckpointOutcome::NoRoom) => locked.raise_no_space(),
+            Some(CheckpointOutcome::NoRoom) => locked.report_full_disk(),
             None => {}
         }
         if self.checkpoints.is_writing() {

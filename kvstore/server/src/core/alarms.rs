@@ -16,14 +16,18 @@ impl Core {
         self.state.alarms.iter().any(|(kind, _)| *kind == NO_SPACE)
     }
 
-    /// Proposes the NOSPACE alarm for a full disk. Once it is applied, writes that need space are refused until an operator
-    /// disarms it.
-    pub(crate) fn raise_no_space(&mut self, now: Instant) {
-        let own = self.state.member;
+    /// Proposes the NOSPACE alarm for a member's full disk. Once it is applied, writes that need space are refused.
+    pub(super) fn raise_no_space(&mut self, now: Instant, member: u64) {
         // One for the quota would end by itself.
-        let is_raised = self.state.alarms.contains(&(NO_SPACE, own)) && !self.state.over_quota.contains(&own);
+        let is_raised = self.state.alarms.contains(&(NO_SPACE, member)) && !self.state.over_quota.contains(&member);
         if !is_raised && !self.proposals.has(self.space_alarm) {
-            self.space_alarm = Some(self.submit_alarm(now, (NO_SPACE, own), true, false));
+            self.space_alarm = Some(self.submit_alarm(now, (NO_SPACE, member), true, false));
+        }
+    }
+
+    pub(super) fn end_no_space(&mut self, now: Instant, member: u64) {
+        if !self.proposals.has(self.space_alarm) {
+            self.space_alarm = Some(self.submit_alarm(now, (NO_SPACE, member), false, false));
         }
     }
 

@@ -55,6 +55,8 @@ impl Core {
 
     pub(super) fn status(&self) -> pb::StatusResponse {
         let no_leader = (self.leader() == 0).then(|| Failure::NoLeader.to_string());
+        // The only member has an alarm for it.
+        let no_room = (self.lacks_room && !self.state.members.is_alone()).then(|| "its disk is full".to_owned());
         let errors = self.state.alarms.iter().map(|(kind, member)| {
             let name = pb::AlarmType::try_from(*kind).map_or("UNKNOWN", |alarm| alarm.as_str_name());
             // Same text as protobuf's text format, which omits a member ID of 0.
@@ -69,7 +71,7 @@ impl Core {
             raft_index: self.consensus.committed(),
             raft_term: self.consensus.term(),
             raft_applied_index: self.state.applied,
-            errors: no_leader.into_iter().chain(errors).collect(),
+            errors: no_leader.into_iter().chain(no_room).chain(errors).collect(),
             db_size_in_use: self.state.size_in_use() as i64,
             is_learner: self.state.members.get(self.state.member).is_some_and(|member| member.is_learner),
             storage_version: crate::version::ETCD_CLUSTER_VERSION.to_owned(),

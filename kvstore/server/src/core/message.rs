@@ -23,6 +23,9 @@ pub(crate) struct Envelope {
     /// 0.3.0 sends none.
     #[prost(message, optional, tag = "13")]
     pub(crate) tip: Option<Tip>,
+    /// The sender's disk is full, or soon will be.
+    #[prost(bool, tag = "15")]
+    pub(crate) lacks_room: bool,
 }
 
 /// What a member has on disk for good. Neither number ever falls.

@@ -20,6 +20,7 @@ pub(super) struct Peer {
     progress: Progress,
     pub(super) hash: StateHash,
     tip: Option<Tip>,
+    lacks_room: bool,
 }
 
 #[derive(Default)]
@@ -41,6 +42,10 @@ pub(crate) struct PeerStatus {
 impl Peers {
     pub(super) fn forget(&mut self, id: u64) {
         self.rows.remove(&id);
+    }
+
+    pub(super) fn lacks_room(&self, id: u64) -> bool {
+        self.rows.get(&id).is_some_and(|peer| peer.lacks_room)
     }
 
     pub(super) fn has_outgoing(&self) -> bool {
@@ -108,7 +113,7 @@ impl Core {
 
     /// The body, unless the message must be ignored.
     pub(super) fn open(&mut self, now: Instant, envelope: Envelope) -> Option<Body> {
-        let Envelope { from, to, sender_has, receiver_had, body, tip } = envelope;
+        let Envelope { from, to, sender_has, receiver_had, body, tip, lacks_room } = envelope;
         // A sender that is not in the list may have been added while this member was away.
         if to != self.state.member || from == to || !self.state.members.has_list() || self.stopped.is_some() {
             return None;
@@ -130,6 +135,9 @@ impl Core {
         }
         let peer = self.peers.rows.entry(from).or_default();
         (peer.heard_at, peer.progress) = (Some(now), peer.progress.max(sender_has));
+        if !std::mem::replace(&mut peer.lacks_room, lacks_room) && lacks_room {
+            self.share_room(now);
+        }
         body
     }
 
@@ -144,7 +152,8 @@ impl Core {
         let its_tip = self.peers.rows.get(&to).and_then(|peer| peer.tip.as_ref());
         let differs = self.consensus.is_leader() && its_tip.is_some_and(|tip| self.differs_from(tip));
         let body = Some(if differs { Body::OtherHistory(true) } else { body });
-        Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip: Some(self.tip()) }
+        let (tip, lacks_room) = (Some(self.tip()), self.lacks_room);
+        Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip, lacks_room }
     }
 
     pub(super) fn send_raft_messages(&mut self) {

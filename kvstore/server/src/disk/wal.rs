@@ -34,7 +34,7 @@ use super::files::{SECTOR, SharedFiles};
 use super::{DiskError, Identity};
 use active::Active;
 use batch::Batch;
-use housekeeping::Housekeeping;
+use housekeeping::{Housekeeping, Spare};
 use segment::{Header, SegmentName};
 
 /// An entry of raft's log.
@@ -101,7 +101,7 @@ impl Wal {
         let header = Header::first(identity, options.segment_bytes);
         let mut housekeeping = Housekeeping::new(&files, dir, &options);
         housekeeping.sweep()?;
-        let active = Active::begin(&files, dir, &mut housekeeping, header)?;
+        let active = Active::begin(&files, dir, housekeeping.take(header.capacity)?, header)?;
         let batch = Batch::new(header.identity, header.first_batch);
         let dir = dir.to_owned();
         Ok(Self {
@@ -190,6 +190,29 @@ impl Wal {
         self.guarded(Self::sync_batch)
     }
 
+    /// Makes sure that what is buffered fits into the active segment, also with a vote.
+    ///
+    /// # Errors
+    /// As [`Wal::sync`], except that the log stays as it was if the disk has no room for a segment.
+    pub(crate) fn make_room(&mut self) -> Result<(), DiskError> {
+        let needed = self.batch.padded_len() + SECTOR as u64;
+        if self.poisoned || self.active.end + needed <= self.active.header.capacity {
+            return Ok(());
+        }
+        let spare = self.housekeeping.take(self.capacity_for(needed))?;
+        self.guarded(|wal| wal.roll(needed, spare))
+    }
+
+    /// Whether the next segment is ready.
+    pub(crate) fn has_spare(&mut self) -> bool {
+        self.housekeeping.has_spare()
+    }
+
+    /// Begins to prepare the next segment, however full the active one is.
+    pub(crate) fn prepare_spare(&mut self) {
+        self.housekeeping.prepare();
+    }
+
     /// Removes the segments whose entries are all at or before `index`. Call it only once a checkpoint of that index
     /// and its directory are synced. A thread removes the files; a failure is reported by
     /// [`Wal::take_housekeeping_failure`] and only costs disk space.
@@ -240,7 +263,8 @@ impl Wal {
         }
         let needed = self.batch.padded_len();
         if self.active.end + needed > self.active.header.capacity {
-            self.roll(needed)?;
+            let spare = self.housekeeping.take(self.capacity_for(needed))?;
+            self.roll(needed, spare)?;
         }
         let Active { file, path, header, end, last_index } = &mut self.active;
         let bytes = self.batch.seal(header.seed());
@@ -258,13 +282,17 @@ impl Wal {
 
     /// Starts the next segment, with space for a batch of `needed` bytes. All earlier batches are synced, which the
     /// next header states.
-    fn roll(&mut self, needed: u64) -> Result<(), DiskError> {
-        let capacity = self.options.segment_bytes.max(SECTOR as u64 + needed);
-        let header = self.active.header.next(capacity, self.batch.number(), self.active.end, self.vote);
-        let next = Active::begin(&self.files, &self.dir, &mut self.housekeeping, header)?;
+    fn roll(&mut self, needed: u64, spare: Spare) -> Result<(), DiskError> {
+        let header =
+            self.active.header.next(self.capacity_for(needed), self.batch.number(), self.active.end, self.vote);
+        let next = Active::begin(&self.files, &self.dir, spare, header)?;
         let full = std::mem::replace(&mut self.active, next);
         self.sealed.push(Sealed { path: full.path, last_index: full.last_index });
         Ok(())
+    }
+
+    fn capacity_for(&self, needed: u64) -> u64 {
+        self.options.segment_bytes.max(SECTOR as u64 + needed)
     }
 
     /// The next segment is prepared when the current one is half full, so a small log never needs the space of two.

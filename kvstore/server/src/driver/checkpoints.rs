@@ -89,6 +89,10 @@ impl Checkpoints {
         state.applied > self.last && self.not_before.map_or(is_long, |not_before| now >= not_before)
     }
 
+    pub(super) fn lacks_room(&self) -> bool {
+        self.not_before.is_some()
+    }
+
     /// Whether frames remain to be sent to the thread.
     pub(super) fn is_writing(&self) -> bool {
         self.writing.as_ref().is_some_and(|writing| writing.parts.is_some())

@@ -242,9 +242,9 @@ impl LockedCore {
         }
     }
 
-    pub(super) fn raise_no_space(&mut self) {
+    pub(super) fn report_full_disk(&mut self) {
         let now = self.now();
-        self.core.raise_no_space(now);
+        self.core.report_full_disk(now);
         self.has_work = true;
     }
 

@@ -14,7 +14,7 @@ use std::{collections::BTreeMap, ops::Range, panic::AssertUnwindSafe};
 use world::{Verdict, World};
 
 /// What every set of seeds must have reached, or its passing would say little.
-const REACHED: [&str; 11] = [
+const REACHED: [&str; 12] = [
     "snapshot installed",
     "log truncated",
     "member promoted",
@@ -26,6 +26,7 @@ const REACHED: [&str; 11] = [
     "user refused",
     "lost data noticed",
     "power cut in a write",
+    "write waits for room",
 ];
 
 /// Runs the usual seeds, or those of the environment. `test` is the caller's name.

@@ -12,7 +12,7 @@ use crate::{
         auth::Principal,
         members::{Action, Member, MemberChange, Members},
         message::{Body, Envelope, StateHash},
-        state::{CORRUPT, State, Write},
+        state::{CORRUPT, NO_SPACE, State, Write},
     },
     pb::etcdserverpb as pb,
 };
@@ -173,4 +173,27 @@ fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
     assert!(three.machines[leader].core.take_transfers().is_empty());
     assert_eq!(three.machines[away].core.state.hash(), three.machines[leader].core.state.hash());
     assert!(three.machines[leader].core.consensus.log().bytes() <= LOG_BYTES, "the leader lets the entries go");
+}
+
+/// etcd-io/etcd#3068. Regression: one full disk stopped all writes, until somebody disarmed the alarm.
+#[test]
+fn writes_are_refused_only_while_no_majority_has_room() {
+    let mut three = Three::new(None);
+    let [first, second, third] = three.roles();
+    let fill = |three: &mut Three, at: usize| {
+        let Machine { core, now, .. } = &mut three.machines[at];
+        core.report_full_disk(*now);
+        three.pass(Duration::from_secs(2));
+    };
+    fill(&mut three, first);
+    assert_ne!(three.roles()[0], first, "it hands over");
+    three.ask(third, write("1"), 9).unwrap().unwrap();
+    assert_eq!(three.alarms(third), []);
+
+    fill(&mut three, second);
+    assert_eq!(three.ask(third, write("2"), 9), Some(Err(Failure::NoSpace)));
+    assert!(three.alarms(third).contains(&(NO_SPACE, id(second))));
+    three.machines[first].core.report_room();
+    three.pass(Duration::from_secs(3));
+    three.ask(third, write("3"), 9).unwrap().unwrap();
 }

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use super::housekeeping::Housekeeping;
+use super::housekeeping::Spare;
 use super::segment::{Header, SegmentName};
 use crate::disk::DiskError;
 use crate::disk::files::{DiskFile, SECTOR, SharedFiles};
@@ -23,13 +23,8 @@ pub(super) struct Active {
 impl Active {
     /// Turns a file of zeros into the segment of `header`. Its name is durable before anything is written after the
     /// header.
-    pub(super) fn begin(
-        files: &SharedFiles,
-        dir: &Path,
-        housekeeping: &mut Housekeeping,
-        header: Header,
-    ) -> Result<Self, DiskError> {
-        let (mut file, from) = housekeeping.take(header.capacity)?;
+    pub(super) fn begin(files: &SharedFiles, dir: &Path, spare: Spare, header: Header) -> Result<Self, DiskError> {
+        let Spare { mut file, path: from } = spare;
         file.write_at(&header.encode(), 0).map_err(DiskError::io("write", &from))?;
         file.sync_data().map_err(DiskError::io("sync", &from))?;
         let path = dir.join(SegmentName { sequence: header.sequence }.to_string());

@@ -24,6 +24,12 @@ pub(super) struct Housekeeping {
     failure: Option<DiskError>,
 }
 
+/// A file of synced zeros.
+pub(super) struct Spare {
+    pub(super) file: Box<dyn DiskFile>,
+    pub(super) path: PathBuf,
+}
+
 /// On failure: the error, and the segments that still have to be removed.
 type Outcome = Result<(), (DiskError, Vec<PathBuf>)>;
 
@@ -89,8 +95,8 @@ impl Housekeeping {
         }
     }
 
-    /// Returns a file of exactly `capacity` synced zeros, and its current name. Waits for the thread if it is working.
-    pub(super) fn take(&mut self, capacity: u64) -> Result<(Box<dyn DiskFile>, PathBuf), DiskError> {
+    /// Returns a spare of exactly this capacity. Waits for the thread if it is working.
+    pub(super) fn take(&mut self, capacity: u64) -> Result<Spare, DiskError> {
         self.join();
         let ready = matches!(std::mem::replace(&mut self.state, State::Bare), State::Ready);
         if !ready || capacity != self.segments.capacity {
@@ -99,7 +105,12 @@ impl Housekeeping {
         }
         let spare = &self.segments.spare;
         let file = self.segments.files.open(spare, Mode::Write).map_err(DiskError::io("open", spare))?;
-        Ok((file, spare.clone()))
+        Ok(Spare { file, path: spare.clone() })
+    }
+
+    pub(super) fn has_spare(&mut self) -> bool {
+        self.collect();
+        matches!(self.state, State::Ready)
     }
 
     /// Returns the latest failure. The work is retried after this.

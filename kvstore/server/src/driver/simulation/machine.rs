@@ -241,6 +241,16 @@ impl World {
             }
             Step::WriteDone if hangs_for > 0 => self.later(at, hangs_for, Step::WriteDone),
             Step::WriteDone => {
+                match if core.state().members.is_alone() { Ok(()) } else { wal.make_room() } {
+                    Ok(()) => {}
+                    Err(error) if error.is_full() => {
+                        core.report_full_disk(now);
+                        self.reach("write waits for room");
+                        self.later(at, 250, Step::WriteDone);
+                        return self.turn(at);
+                    }
+                    Err(error) => return self.fail_on_disk(at, &error),
+                }
                 let (write, snapshot) = process.writing.take().unwrap();
                 if let Err(error) = writes::persist(wal, &write, snapshot) {
                     return self.fail_on_disk(at, &error);
@@ -251,7 +261,9 @@ impl World {
                     wal.release(core.state().applied).unwrap();
                 }
                 if wal.take_housekeeping_failure().is_some_and(|error| error.is_full()) {
-                    core.raise_no_space(now);
+                    core.report_full_disk(now);
+                } else if wal.has_spare() {
+                    core.report_room();
                 }
             }
             Step::Transfer { id, envelope, mut frames } => match core.next_transfer_frame(id) {
