@@ -85,6 +85,7 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
                 bump_revision,
                 mark_compacted,
                 skip_hash_check,
+                former_clusters: Vec::new(),
             };
             let done = restore(&file, &to)?;
             print(&format!("restored into {}\n", to.data_dir.display()))?;

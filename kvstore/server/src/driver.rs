@@ -49,7 +49,7 @@ pub(crate) use handle::Handle;
 pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
-pub use recover::{RecoverError, force_new_cluster, has_member, is_retired};
+pub use recover::{RecoverError, StoredMember, force_new_cluster, has_member, inspect, is_retired};
 pub(crate) use shared_core::SharedCore;
 
 /// Time between two tries whether a full disk has room again.
@@ -95,7 +95,7 @@ impl Driver {
     }
 
     pub(crate) fn inbox(&self) -> SnapshotInbox {
-        self.checkpoints.inbox()
+        self.checkpoints.inbox(self.shared_core.lock().core.state().cluster)
     }
 
     /// Runs until the store is stopped.

@@ -14,9 +14,13 @@ pub(crate) fn identity(token: Option<&str>, peer_urls: &[String]) -> Identity {
             let member_id = member_id(token, peer_urls);
             Identity { cluster_id: cluster_id([member_id].into_iter()), member_id }
         }
-        // 0 means "none" in raft and in etcd.
-        None => Identity { cluster_id: rand::random::<u64>().max(1), member_id: rand::random::<u64>().max(1) },
+        None => Identity { cluster_id: random_id(), member_id: random_id() },
     }
+}
+
+/// 0 means "none" in raft and in etcd.
+pub(crate) fn random_id() -> u64 {
+    rand::random::<u64>().max(1)
 }
 
 pub(crate) fn member_id(token: &str, peer_urls: &[String]) -> u64 {

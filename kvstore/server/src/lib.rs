@@ -38,7 +38,9 @@ mod version;
 
 pub use backups::Backups;
 pub use config::{Config, PeerTls, Replication, TlsSource, peer_address};
-pub use driver::{AutoCompaction, RecoverError, Stopped, force_new_cluster, has_member, is_retired};
+pub use driver::{
+    AutoCompaction, RecoverError, Stopped, StoredMember, force_new_cluster, has_member, inspect, is_retired,
+};
 pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;

@@ -1,6 +1,7 @@
 //! Starts and stops a store: its threads, sockets and scheduled backups.
 
 mod cluster_token;
+mod former_members;
 mod new_member;
 mod peers;
 mod tls;
@@ -18,7 +19,7 @@ use tokio::sync::watch;
 use crate::{
     backups::Schedule,
     config::{Config, Replication},
-    core::Limits,
+    core::{Limits, state::State},
     disk::{Identity, RealFiles, WalOptions},
     driver::{Driver, Handle, RecoverError, Setup, Stopped, recover},
     edge::{ClientContext, ListenError, Listener, TlsError, Workers},
@@ -123,7 +124,14 @@ impl Server {
         let dialer = Dialer::new(config.replication.tls.as_ref()).map_err(StartError::PeerClient)?;
         let (options, force_new_cluster) = (peers::options(&config), config.replication.force_new_cluster);
         let election = options.election();
-        let setup = Setup { wal, limits, options, force_new_cluster, seed: rand::random() };
+        let check = |state: &State| former_members::refuse_while_led(&dialer, state);
+        let setup = Setup {
+            wal,
+            limits,
+            options,
+            force_new_cluster: force_new_cluster.then_some(&check),
+            seed: rand::random(),
+        };
         new_member::check(&config)?;
         let fresh = || new_member::new_member(&config, &dialer);
         let mut recovered = recover(Instant::now(), (Arc::new(RealFiles), &config.data_dir), setup, fresh)?;

@@ -46,6 +46,8 @@ pub struct Restore {
     pub mark_compacted: bool,
     /// Accepts a database whose checksum is missing or wrong.
     pub skip_hash_check: bool,
+    /// The IDs of clusters whose members stop when they find the restored one in the place of one of theirs.
+    pub former_clusters: Vec<u64>,
 }
 
 /// Why a snapshot cannot be used.
@@ -85,6 +87,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
         identity(to.initial_cluster_token.as_deref(), &to.initial_advertise_peer_urls);
     (state.cluster, state.member) = (cluster_id, member_id);
     (state.applied, state.applied_term) = FIRST;
+    state.former_clusters.clone_from(&to.former_clusters);
     // Alarms belong to members that no longer exist.
     state.alarms.clear();
 
@@ -98,7 +101,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let new = Identity { cluster_id, member_id };
     // The WAL is created last: if the restore dies before that, the directory has a checkpoint without a WAL, and no
     // store starts on it.
-    save(&dir, &state).map_err(of_disk)?;
+    save(&dir, new, &state).map_err(of_disk)?;
     let mut wal = dir.create_wal(new, WalOptions::default()).map_err(of_disk)?;
     wal.set_vote(Vote { term: FIRST.1, vote: 0, commit: FIRST.0 });
     wal.sync().map_err(of_disk)?;

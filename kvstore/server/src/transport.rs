@@ -32,10 +32,10 @@ use crate::{
     driver::{Handle, SnapshotInbox},
     edge::Listener,
 };
-use frames::{Hello, Purpose};
+use frames::{Hello, Purpose, Replaced};
 use link::Link;
 
-pub(crate) use dial::{Dialer, ask_for_members};
+pub(crate) use dial::{Dialer, ask_for_leader, ask_for_members};
 
 /// A connection, or a write on one, that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -141,7 +141,12 @@ impl Network {
         for url in urls {
             match self.options.dialer.connect(&url, &hello).await {
                 Ok((connection, _)) => return Ok(connection),
-                Err(error) => failed = io::Error::new(error.kind(), format!("{url}: {error}")),
+                Err(error) => {
+                    if let Some(Replaced(successor)) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
+                        self.handle.replaced(to, *successor);
+                    }
+                    failed = io::Error::new(error.kind(), format!("{url}: {error}"));
+                }
             }
         }
         Err(failed)

@@ -62,6 +62,8 @@ pub(crate) struct Head {
     /// Only with a list of members. 0.3.0 skips it.
     #[prost(message, optional, tag = "13")]
     pub(crate) history: Option<History>,
+    #[prost(fixed64, repeated, tag = "14")]
+    pub(crate) former_clusters: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]
@@ -144,6 +146,7 @@ impl Checkpointer {
                 (None, None) => WITHOUT_USERS,
             },
             cluster: state.cluster,
+            former_clusters: state.former_clusters.clone(),
             member: state.member,
             index: state.applied,
             term: state.applied_term,
@@ -246,6 +249,7 @@ pub(crate) fn load<E: From<CheckpointError>>(
         applied_term: head.term,
         history: head.history.unwrap_or_default(),
         cluster: head.cluster,
+        former_clusters: head.former_clusters,
         member: head.member,
     })
 }

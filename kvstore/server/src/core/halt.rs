@@ -33,11 +33,16 @@ pub(crate) enum Halt {
          its data directory"
     )]
     OtherHistory { member: u64, leader: u64 },
+    #[error(
+        "this member's cluster was replaced by a recovery: cluster {cluster:x} now runs in the place of member {at:x}; to \
+         join it, add this one as a new member there and empty its data directory"
+    )]
+    Replaced { at: u64, cluster: u64 },
 }
 
 impl Halt {
     /// Whether the member must not start again. Those that know the reason may be away then.
     pub(crate) fn is_final(&self) -> bool {
-        matches!(self, Self::Removed | Self::LostData { .. } | Self::OtherHistory { .. })
+        matches!(self, Self::Removed | Self::LostData { .. } | Self::OtherHistory { .. } | Self::Replaced { .. })
     }
 }

@@ -132,11 +132,12 @@ impl Members {
         ConfState { voters, learners, ..ConfState::default() }
     }
 
-    /// Makes `own` the only member, and a voter.
+    /// Makes `own` the only member, and a voter. It may have been removed.
     pub(crate) fn keep_only(&mut self, own: u64) {
-        self.removed.extend(self.rows.iter().map(|member| member.id).filter(|id| *id != own));
-        self.rows.retain(|member| member.id == own);
-        self.rows.iter_mut().for_each(|member| member.is_learner = false);
+        let row = self.get(own).cloned().unwrap_or(Member { id: own, ..Member::default() });
+        self.removed.extend(self.rows.iter().map(|member| member.id));
+        self.removed.retain(|id| *id != own);
+        self.rows = vec![Member { is_learner: false, ..row }];
     }
 
     /// The list after a change.

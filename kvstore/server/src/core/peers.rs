@@ -99,6 +99,13 @@ impl Core {
         }
     }
 
+    /// At a member's address runs a cluster that has taken the place of this one. Going on would make two histories.
+    pub(crate) fn handle_replacement(&mut self, at: u64, cluster: u64) {
+        if self.state.members.get(at).is_some() {
+            self.stopped.get_or_insert(Halt::Replaced { at, cluster });
+        }
+    }
+
     pub(crate) fn take_messages(&mut self) -> Vec<Envelope> {
         std::mem::take(&mut self.peers.outgoing)
     }
@@ -124,13 +131,14 @@ impl Core {
             }
             return None;
         }
-        if receiver_had.term > self.consensus.term() || receiver_had.index > self.consensus.last_index() {
-            self.halt_for_lost_data(from, receiver_had);
-            return None;
-        }
         self.peers.rows.entry(from).or_default().tip = tip;
         if let Some(tip) = tip.filter(|tip| self.differs_from(tip)) {
             self.handle_other_history(from, &tip);
+            return None;
+        }
+        // Only a witness of the same history counts, or both sides would stop.
+        if receiver_had.term > self.consensus.term() || receiver_had.index > self.consensus.last_index() {
+            self.halt_for_lost_data(from, receiver_had);
             return None;
         }
         let peer = self.peers.rows.entry(from).or_default();

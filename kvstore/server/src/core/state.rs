@@ -77,6 +77,8 @@ pub(crate) struct State {
     pub(crate) applied_term: u64,
     pub(crate) history: History,
     pub(crate) cluster: u64,
+    /// The clusters that this one has taken the place of, by a recovery. Their members must stop.
+    pub(crate) former_clusters: Vec<u64>,
     pub(crate) member: u64,
 }
 
@@ -139,6 +141,7 @@ impl State {
             applied_term: 0,
             history: History::default(),
             cluster,
+            former_clusters: Vec::new(),
             member,
         }
     }

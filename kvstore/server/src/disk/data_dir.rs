@@ -7,7 +7,8 @@
 //!    checkpoints/       checkpoints                0700
 //!    retired            only if the member must never run again; says why
 //! ```
-//! The identity has no separate file: every segment and checkpoint contains it, and they must agree.
+//! The identity has no separate file: every segment and checkpoint contains it, and they must agree. It is that of the
+//! first start: a recovery gives the cluster another ID, which is in the checkpoint's contents.
 
 use std::io;
 use std::path::{Path, PathBuf};

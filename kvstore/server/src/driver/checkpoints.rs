@@ -71,8 +71,9 @@ impl Checkpoints {
         &self.dir
     }
 
-    pub(super) fn inbox(&self) -> SnapshotInbox {
+    pub(super) fn inbox(&self, cluster: u64) -> SnapshotInbox {
         SnapshotInbox {
+            cluster,
             files: self.dir.files().clone(),
             dir: self.dir.checkpoints().to_owned(),
             identity: self.identity,

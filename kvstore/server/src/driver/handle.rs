@@ -125,6 +125,20 @@ impl Handle {
         self.shared_core.lock().core.handle_unreachable(member, has_ended);
     }
 
+    pub(crate) fn leader(&self) -> u64 {
+        self.shared_core.lock().core.leader()
+    }
+
+    pub(crate) fn has_replaced(&self, cluster: u64) -> bool {
+        self.shared_core.lock().core.state().former_clusters.contains(&cluster)
+    }
+
+    pub(crate) fn replaced(&self, at: u64, cluster: u64) {
+        let mut locked = self.shared_core.lock();
+        locked.core.handle_replacement(at, cluster);
+        self.shared_core.wake_driver(locked);
+    }
+
     pub(crate) fn next_transfer_frame(&self, id: u64) -> io::Result<Option<Vec<u8>>> {
         let mut locked = self.shared_core.lock();
         let frame = locked.core.next_transfer_frame(id);

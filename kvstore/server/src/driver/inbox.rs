@@ -15,7 +15,9 @@ use crate::{
 pub(crate) struct SnapshotInbox {
     pub(super) files: SharedFiles,
     pub(super) dir: PathBuf,
+    /// That of the member's files.
     pub(super) identity: Identity,
+    pub(super) cluster: u64,
 }
 
 /// A whole snapshot. Dropping it removes its file.
@@ -48,7 +50,7 @@ impl SnapshotInbox {
             file.write(&frame).map(|()| frame).map_err(|error| Failed(told(error)))
         });
         let state = checkpoint::load(now, written).map_err(|Failed(error)| error)?;
-        if state.cluster != self.identity.cluster_id {
+        if state.cluster != self.cluster {
             return Err(io::Error::other(format!("the snapshot is of cluster {:x}", state.cluster)));
         }
         file.seal().map_err(told)?;

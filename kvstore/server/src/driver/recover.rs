@@ -2,7 +2,7 @@
 
 use std::{path::Path, sync::Arc, time::Instant};
 
-use raft::eraftpb::{Entry, EntryType, HardState};
+use raft::eraftpb::{Entry, HardState};
 
 use super::Checkpoints;
 use crate::{
@@ -14,6 +14,7 @@ use crate::{
         state::State,
     },
     disk::{self, CheckpointWriter, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
+    identity::random_id,
 };
 
 /// A recovered member, ready to run.
@@ -23,13 +24,16 @@ pub(crate) struct Recovered {
     pub(super) checkpoints: Checkpoints,
 }
 
+/// Says whether a member with this state may become a cluster of its own.
+pub(crate) type MayStandAlone<'a> = &'a dyn Fn(&State) -> Result<(), RecoverError>;
+
 /// How the member is to run.
-pub(crate) struct Setup {
+pub(crate) struct Setup<'a> {
     pub(crate) wal: WalOptions,
     pub(crate) limits: Limits,
     pub(crate) options: Options,
     /// Removes all other members.
-    pub(crate) force_new_cluster: bool,
+    pub(crate) force_new_cluster: Option<MayStandAlone<'a>>,
     pub(crate) seed: u64,
 }
 
@@ -38,6 +42,16 @@ pub(crate) struct NewMember {
     pub(crate) identity: Identity,
     /// Without a list the member is alone.
     pub(crate) members: Members,
+}
+
+/// What the data directory of a member says, with all of its log.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct StoredMember {
+    /// That of its cluster, after those which that has replaced.
+    pub cluster_ids: Vec<u64>,
+    pub revision: i64,
+    pub other_members: usize,
+    pub is_removed: bool,
 }
 
 /// Why a data directory cannot be used.
@@ -55,6 +69,13 @@ pub enum RecoverError {
     Retired(String),
     #[error("--force-new-cluster needs the data of a member, and this directory has none: choose another member")]
     NothingToKeep,
+    #[error(
+        "--force-new-cluster is refused, and nothing is changed: the member at {url} has a leader, so the cluster works \
+         without this one. Start it without that flag, or stop the other members first to give up their writes"
+    )]
+    StillLed { url: String },
+    #[error("the other members cannot be asked")]
+    Ask(#[source] std::io::Error),
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -80,20 +101,21 @@ struct Stored {
 pub(crate) fn recover(
     now: Instant,
     (files, path): (SharedFiles, &Path),
-    setup: Setup,
+    setup: Setup<'_>,
     fresh: impl FnOnce() -> Result<NewMember, RecoverError>,
 ) -> Result<Recovered, RecoverError> {
     let dir = DataDir::open(files, path).map_err(of_disk)?;
-    if let Some(reason) = dir.retirement().map_err(of_disk)?.filter(|_| !setup.force_new_cluster) {
+    if let Some(reason) = dir.retirement().map_err(of_disk)?.filter(|_| setup.force_new_cluster.is_none()) {
         return Err(RecoverError::Retired(reason));
     }
     let mut stored = match dir.recover(setup.wal).map_err(of_disk)? {
-        disk::Recovered::Fresh if setup.force_new_cluster => return Err(RecoverError::NothingToKeep),
+        disk::Recovered::Fresh if setup.force_new_cluster.is_some() => return Err(RecoverError::NothingToKeep),
         disk::Recovered::Fresh => create(&dir, fresh()?, setup.wal).map_err(of_disk)?,
         disk::Recovered::Existing(existing) => read(now, *existing)?,
     };
-    if setup.force_new_cluster {
-        stand_alone(now, &dir, &mut stored)?;
+    if let Some(check) = setup.force_new_cluster {
+        apply_whole_log(now, &mut stored)?;
+        stand_alone(&dir, &mut stored, check)?;
     }
     let Stored { state, hard_state, entries, wal } = stored;
     let (last, members) = (state.applied, state.members.conf_state(state.member));
@@ -101,23 +123,30 @@ pub(crate) fn recover(
     let core = Core::new(state, log, setup.limits, setup.options, setup.seed);
     let mut core = core.map_err(|error| RecoverError::Raft(error.to_string()))?;
     core.advance(now);
-    Ok(Recovered { core, checkpoints: Checkpoints::new(dir, wal.identity(), last), wal })
+    Ok(Recovered { checkpoints: Checkpoints::new(dir, wal.identity(), last), core, wal })
 }
 
-/// Removes all other members from the data of a member that does not run.
+/// Removes all other members from the data of a member that does not run. It does not ask them.
 ///
 /// # Errors
 /// When the directory is locked or damaged, or has no member.
 pub fn force_new_cluster(data_dir: &Path) -> Result<(), RecoverError> {
-    let (now, dir) = (Instant::now(), DataDir::open(Arc::new(disk::RealFiles), data_dir).map_err(of_disk)?);
-    match dir.recover(WalOptions::default()).map_err(of_disk)? {
-        disk::Recovered::Fresh => Err(RecoverError::NothingToKeep),
-        disk::Recovered::Existing(existing) => {
-            let mut stored = read(now, *existing)?;
-            let adds_members = stored.entries.iter().any(|entry| entry.entry_type != EntryType::EntryNormal as i32);
-            if stored.state.members.has_list() || adds_members { stand_alone(now, &dir, &mut stored) } else { Ok(()) }
-        }
-    }
+    let (dir, mut stored) = open_stopped(data_dir)?;
+    if stored.state.members.has_list() { stand_alone(&dir, &mut stored, &|_| Ok(())) } else { Ok(()) }
+}
+
+/// Reads the data of a member that does not run.
+///
+/// # Errors
+/// As [`force_new_cluster`].
+pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
+    let (_dir, Stored { state, .. }) = open_stopped(data_dir)?;
+    Ok(StoredMember {
+        cluster_ids: state.former_clusters.iter().copied().chain([state.cluster]).collect(),
+        revision: state.store.revision(),
+        other_members: state.members.rows.iter().filter(|member| member.id != state.member).count(),
+        is_removed: state.members.removed.contains(&state.member),
+    })
 }
 
 /// Whether a directory has the data of a member that may run. That member may be running.
@@ -133,9 +162,8 @@ pub fn is_retired(data_dir: &Path) -> bool {
     data_dir.join(disk::RETIRED).exists()
 }
 
-/// Writes a checkpoint at once.
-pub(crate) fn save(dir: &DataDir, state: &State) -> Result<(), DiskError> {
-    let identity = Identity { cluster_id: state.cluster, member_id: state.member };
+/// Writes a checkpoint at once. `identity` is that of the log.
+pub(crate) fn save(dir: &DataDir, identity: Identity, state: &State) -> Result<(), DiskError> {
     let mut writer =
         CheckpointWriter::create(dir.files().clone(), dir.checkpoints(), identity, state.applied, state.applied_term)?;
     let mut frames = Checkpointer::new(state);
@@ -149,7 +177,7 @@ fn create(dir: &DataDir, NewMember { identity, members }: NewMember, options: Wa
     let state = State { members, ..State::new(identity.cluster_id, identity.member_id) };
     // Before the log: a log without this checkpoint is that of a member that is alone.
     if state.members.has_list() {
-        save(dir, &state)?;
+        save(dir, identity, &state)?;
     }
     let wal = dir.create_wal(identity, options)?;
     Ok(Stored { state, hard_state: HardState::default(), entries: Vec::new(), wal })
@@ -183,20 +211,39 @@ fn read(now: Instant, existing: disk::Existing) -> Result<Stored, RecoverError> 
     Ok(Stored { state, hard_state: HardState { term, vote, commit }, entries: entries.collect(), wal })
 }
 
-/// Makes this member a cluster of its own. All of its log counts: it cannot know which of the last writes were acknowledged.
-fn stand_alone(now: Instant, dir: &DataDir, stored: &mut Stored) -> Result<(), RecoverError> {
-    let state = &mut stored.state;
-    for entry in stored.entries.drain(..) {
-        apply_alone(now, state, &entry).map_err(|halt| RecoverError::Raft(halt.to_string()))?;
-    }
-    if state.members.is_joining || (state.members.has_list() && state.members.get(state.member).is_none()) {
+fn open_stopped(data_dir: &Path) -> Result<(DataDir, Stored), RecoverError> {
+    let (now, dir) = (Instant::now(), DataDir::open(Arc::new(disk::RealFiles), data_dir).map_err(of_disk)?);
+    let disk::Recovered::Existing(existing) = dir.recover(WalOptions::default()).map_err(of_disk)? else {
         return Err(RecoverError::NothingToKeep);
+    };
+    let mut stored = read(now, *existing)?;
+    apply_whole_log(now, &mut stored)?;
+    Ok((dir, stored))
+}
+
+/// A member that is left alone cannot know which of the last writes were acknowledged.
+fn apply_whole_log(now: Instant, stored: &mut Stored) -> Result<(), RecoverError> {
+    for entry in stored.entries.drain(..) {
+        apply_alone(now, &mut stored.state, &entry).map_err(|halt| RecoverError::Raft(halt.to_string()))?;
     }
-    let removed = state.members.rows.len().saturating_sub(1);
-    state.members.keep_only(state.member);
+    if stored.state.members.is_joining { Err(RecoverError::NothingToKeep) } else { Ok(()) }
+}
+
+/// Makes this member a cluster of its own. Its whole log must be applied.
+///
+/// If it had others, the cluster gets a new ID, so that they and the clients can tell. The files keep their first identity, because
+/// only the checkpoint can be replaced at one stroke.
+fn stand_alone(dir: &DataDir, stored: &mut Stored, check: MayStandAlone<'_>) -> Result<(), RecoverError> {
+    let state = &mut stored.state;
+    check(state)?;
+    let removed = state.members.rows.iter().filter(|member| member.id != state.member).count();
+    if removed > 0 {
+        state.members.keep_only(state.member);
+        state.former_clusters.push(std::mem::replace(&mut state.cluster, random_id()));
+    }
     state.alarms.retain(|(_, member)| !state.members.removed.contains(member));
     state.move_to(state.applied + 1, stored.hard_state.term.max(state.applied_term) + 1, None);
-    save(dir, state).and_then(|()| dir.end_retirement()).map_err(of_disk)?;
+    save(dir, stored.wal.identity(), state).and_then(|()| dir.end_retirement()).map_err(of_disk)?;
     tracing::warn!(removed, "this member is now the only one; remove --force-new-cluster before you add others");
     Ok(())
 }

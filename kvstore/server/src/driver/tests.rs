@@ -127,7 +127,7 @@ fn driver_with(fake: &FaultyFiles, options: WalOptions) -> Result<(Driver, Arc<S
         wal: options,
         limits: LIMITS,
         options: Options::default(),
-        force_new_cluster: false,
+        force_new_cluster: None,
         seed: rand::random(),
     };
     let fresh = || Ok(NewMember { identity: IDENTITY, members: Members::default() });

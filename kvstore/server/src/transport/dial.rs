@@ -29,10 +29,23 @@ struct Files {
     server_name: Option<String>,
 }
 
+/// A cluster that works.
+pub(crate) struct Led {
+    pub(crate) leader: u64,
+    pub(crate) members: Vec<Member>,
+}
+
 /// The cluster's ID and members, as the member at this URL knows them.
 pub(crate) async fn ask_for_members(dialer: &Dialer, url: &str) -> io::Result<(u64, Vec<Member>)> {
     let (_, welcome) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
     Ok((welcome.cluster, welcome.members))
+}
+
+/// The leader that the member at this URL has in this cluster.
+pub(crate) async fn ask_for_leader(dialer: &Dialer, url: &str, cluster: u64) -> io::Result<Option<Led>> {
+    let (_, welcome) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
+    let led = Led { leader: welcome.leader, members: welcome.members };
+    Ok((welcome.cluster == cluster && led.leader != 0).then_some(led))
 }
 
 // === impl Dialer ===

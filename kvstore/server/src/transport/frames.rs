@@ -56,7 +56,18 @@ pub(super) struct Welcome {
     pub(super) cluster: u64,
     #[prost(message, repeated, tag = "3")]
     pub(super) members: Vec<Member>,
+    /// With a refusal: this cluster has taken the place of the sender's.
+    #[prost(bool, tag = "4")]
+    pub(super) replaces: bool,
+    /// 0 if there is none, and from 0.3.0.
+    #[prost(uint64, tag = "5")]
+    pub(super) leader: u64,
 }
+
+/// The refusal of a cluster that has taken the place of this one.
+#[derive(Debug, thiserror::Error)]
+#[error("cluster {0:x} has taken the place of this one")]
+pub(super) struct Replaced(pub(super) u64);
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Batch {
@@ -118,6 +129,8 @@ impl Connection {
         let welcome: Welcome = self.receive(GREETING_BYTES, patience).await?;
         if welcome.refusal.is_empty() {
             Ok(welcome)
+        } else if welcome.replaces {
+            Err(io::Error::other(Replaced(welcome.cluster)))
         } else {
             Err(io::Error::other(welcome.refusal.escape_debug().to_string()))
         }

@@ -78,7 +78,8 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     }
     let members = if purpose == Ok(Purpose::Members) { network.handle.members() } else { Vec::new() };
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
-    connection.send(&Welcome { refusal, cluster, members }, PATIENCE).await?;
+    let (replaces, leader) = (network.handle.has_replaced(hello.cluster), network.handle.leader());
+    connection.send(&Welcome { refusal, cluster, members, replaces, leader }, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);
     }

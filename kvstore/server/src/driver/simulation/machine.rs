@@ -168,7 +168,7 @@ impl World {
             ..Options::default()
         };
         let wal = WalOptions { segment_bytes: 16 << 10, prepare: Prepare::Caller, sync: true };
-        let setup = Setup { wal, limits: LIMITS, options, force_new_cluster: false, seed };
+        let setup = Setup { wal, limits: LIMITS, options, force_new_cluster: None, seed };
         let fresh = || {
             Ok(NewMember {
                 identity: Identity { cluster_id: 7, member_id: machine.id },
@@ -256,7 +256,8 @@ impl World {
                     return self.fail_on_disk(at, &error);
                 }
                 core.write_done(now);
-                let saved = (saves && core.state().applied > 0).then(|| save(checkpoints.dir(), core.state()));
+                let saved =
+                    (saves && core.state().applied > 0).then(|| save(checkpoints.dir(), wal.identity(), core.state()));
                 if let Some(Ok(())) = saved {
                     wal.release(core.state().applied).unwrap();
                 }
@@ -292,7 +293,7 @@ impl World {
         let Some(to) = self.machine_of(envelope.to).filter(is_open) else { return Ok(false) };
         let is_free = |it: &&mut Process| it.received.is_none() && !it.store.core.consensus().is_installing();
         let Some(process) = self.machines[to].process.as_mut().filter(is_free) else { return Ok(false) };
-        process.received = match process.store.checkpoints.inbox().receive(now, envelope, frames.into_iter().map(Ok)) {
+        process.received = match process.store.checkpoints.inbox(7).receive(now, envelope, frames.into_iter().map(Ok)) {
             // The process outlives a full disk, but not a power cut.
             Err(error) if error.to_string().ends_with("the power is cut") => {
                 return self.fail_on_disk(to, &error).map(|()| false);

@@ -115,6 +115,10 @@ impl Cluster {
         self.client(at).await.status().await.unwrap().header().unwrap().member_id()
     }
 
+    pub(super) async fn cluster_id(&self, at: usize) -> u64 {
+        self.client(at).await.status().await.unwrap().header().unwrap().cluster_id()
+    }
+
     pub(super) async fn leader(&self) -> usize {
         let find = async || {
             for at in (0..self.servers.len()).filter(|at| self.servers[*at].is_some()) {

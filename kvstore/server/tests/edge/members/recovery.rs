@@ -41,14 +41,21 @@ async fn a_member_that_has_lost_data_stops_for_good_and_says_what_to_do() {
 async fn the_last_member_goes_on_alone_and_grows_again() {
     let mut cluster = Cluster::found(3, |_, _| {});
     cluster.client(0).await.put("k", "1", None).await.unwrap();
+    let former = cluster.cluster_id(0).await;
     (0..3).for_each(|at| cluster.kill(at));
-    cluster.configs[0].replication.force_new_cluster = true;
-    cluster.start(0).unwrap();
-    cluster.kill(0);
-    cluster.configs[0].replication.force_new_cluster = false;
-    cluster.start(0).unwrap();
-    cluster.start(1).unwrap();
-    assert!(cluster.ended(1).await.contains("was removed"));
+    let mut ids = Vec::new();
+    for is_forced in [true, true, false] {
+        cluster.kill(0);
+        cluster.configs[0].replication.force_new_cluster = is_forced;
+        cluster.start(0).unwrap();
+        ids.push(cluster.cluster_id(0).await);
+    }
+    assert!(ids[0] != former && ids == [ids[0]; 3], "it gets a new ID, once");
+    // Together they would be a majority of the former cluster.
+    [1, 2].into_iter().for_each(|at| cluster.start(at).unwrap());
+    for at in [1, 2] {
+        assert!(cluster.ended(at).await.contains("was replaced by a recovery"));
+    }
     cluster.grow().await;
     let mut new = cluster.client(3).await;
     assert_eq!(
@@ -105,4 +112,28 @@ async fn a_member_that_starts_without_a_leader_has_the_last_write_that_it_served
     cluster.start(0).unwrap();
     let read = cluster.client(0).await.get("k", Some(GetOptions::new().with_serializable())).await;
     assert_eq!(read.unwrap().count(), 1);
+}
+
+/// etcd-io/etcd#13848: a removed member could not be made a cluster. Regression: a forced member retired a healthy majority.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_is_forced_beside_a_working_cluster_only_once_it_is_removed() {
+    let mut cluster = Cluster::found(3, |_, _| {});
+    cluster.client(2).await.put("k", "1", None).await.unwrap();
+    let (id, mut majority) = (cluster.id(2).await, cluster.client(0).await);
+    cluster.kill(2);
+    eventually("two go on", async || majority.put("k", "1", None).await.ok()).await;
+    cluster.configs[2].replication.force_new_cluster = true;
+    let said = chain(&cluster.start(2).unwrap_err());
+    assert!(said.contains("nothing is changed") && said.contains("has a leader"), "{said}");
+
+    cluster.configs[2].replication.force_new_cluster = false;
+    cluster.start(2).unwrap();
+    value(&mut cluster.client(2).await, "k").await.unwrap();
+    cluster.client(2).await.member_remove(id).await.unwrap();
+    assert!(cluster.ended(2).await.contains("was removed"));
+    cluster.configs[2].replication.force_new_cluster = true;
+    cluster.start(2).unwrap();
+    cluster.client(2).await.put("other", "2", None).await.unwrap();
+    assert_eq!(value(&mut cluster.client(2).await, "k").await.unwrap(), "1");
+    assert_eq!(value(&mut majority, "other").await, None);
 }

@@ -1,7 +1,7 @@
 //! `causeway chart serve-store`: runs the member that the record has for this node, for as long as it has it.
 
 use std::net::IpAddr;
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
 use std::{fs, pin::pin};
@@ -139,11 +139,8 @@ impl Serve {
     /// Leaves in the data directory only what a new member may start from.
     fn take_disk(&self, origin: Origin, instance: &str) -> Result<()> {
         let (data, aside) = (&self.data_dir, self.data_dir.with_extension("before-move"));
-        let keeps = origin == Origin::OwnDisk
-            && match kvstore_server::force_new_cluster(data) {
-                Err(RecoverError::NothingToKeep) => false,
-                forced => forced.map(|()| true).with_context(|| format!("go on from {}", data.display()))?,
-            };
+        let keeps =
+            origin == Origin::OwnDisk && go_on_alone(data).with_context(|| format!("go on from {}", data.display()))?;
         if !keeps && data.exists() {
             eprintln!(
                 "warning: the data in {} is of an earlier member, so it moves to {}",
@@ -202,4 +199,13 @@ async fn stop(mut store: Child) -> Result<ExitCode> {
         kill(Pid::from_raw(pid.try_into()?), Signal::SIGTERM).context("stop the store")?;
     }
     Ok(if store.wait().await?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.
+fn go_on_alone(data: &Path) -> Result<bool, RecoverError> {
+    match kvstore_server::inspect(data) {
+        Err(RecoverError::NothingToKeep) => Ok(false),
+        Ok(stored) if stored.is_removed => Ok(false),
+        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data)).map(|()| true),
+    }
 }
