@@ -16,6 +16,7 @@ pub(crate) use connections::Connections;
 pub(crate) struct Metrics {
     registry: Registry,
     pub(crate) connections: Connections,
+    pub(crate) peer_connections: Connections,
     pub(crate) calls: Calls,
     leader_changes: IntCounter,
     failed: IntCounter,
@@ -82,6 +83,7 @@ impl Metrics {
         register(&registry, version.expect("the name is valid")).set(1);
         Self {
             connections: Connections::new(&registry),
+            peer_connections: Connections::of_peers(&registry),
             calls: Calls::new(&registry),
             leader_changes: counter("etcd_server_leader_changes_seen_total", "The number of leader changes seen."),
             failed: counter("etcd_server_proposals_failed_total", "The total number of failed proposals seen."),

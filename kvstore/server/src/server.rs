@@ -120,7 +120,7 @@ impl Server {
         };
         let metrics = Metrics::new();
         let given = tls::from_files(&config, &metrics)?;
-        let peer_tls = peers::tls(&config)?;
+        let peer_tls = peers::tls(&config, &metrics)?;
         let dialer = Dialer::new(config.replication.tls.as_ref()).map_err(StartError::PeerClient)?;
         let (options, force_new_cluster) = (peers::options(&config), config.replication.force_new_cluster);
         let election = options.election();

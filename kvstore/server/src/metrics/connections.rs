@@ -158,6 +158,15 @@ impl Connections {
         self.refused_files.set(i64::from(!used));
     }
 
+    /// Counters for the members' port. Only the certificate's expiry is exported, so that those of clients stay theirs.
+    pub(crate) fn of_peers(registry: &Registry) -> Self {
+        let expires = IntGauge::new(
+            "causeway_store_peer_certificate_expires_timestamp_seconds",
+            "When the certificate for other members expires; 0 without TLS.",
+        );
+        Self { expires: register(registry, expires.expect("the name is valid")), ..Self::new(&Registry::new()) }
+    }
+
     pub(crate) fn certificate_expires(&self, at_secs: i64) {
         self.expires.set(at_secs);
     }

@@ -31,7 +31,7 @@ pub(super) fn options(config: &Config) -> Options {
     }
 }
 
-pub(super) fn tls(config: &Config) -> Result<Option<Arc<Tls>>, StartError> {
+pub(super) fn tls(config: &Config, metrics: &Metrics) -> Result<Option<Arc<Tls>>, StartError> {
     let Some(files) = config.replication.tls.clone() else { return Ok(None) };
     let files = TlsConfig {
         trusted_ca_file: Some(files.trusted_ca_file),
@@ -39,8 +39,7 @@ pub(super) fn tls(config: &Config) -> Result<Option<Arc<Tls>>, StartError> {
         allowed_hostnames: files.allowed_hostnames,
         ..TlsConfig::new(files.cert_file, files.key_file)
     };
-    // Counted apart, so that the metrics of clients' certificates stay theirs.
-    Ok(Some(Arc::new(Tls::new(files, Metrics::new().connections).map_err(StartError::PeerTls)?)))
+    Ok(Some(Arc::new(Tls::new(files, metrics.peer_connections.clone()).map_err(StartError::PeerTls)?)))
 }
 
 /// A member that is alone listens only where it is told to, and starts even if it cannot.

@@ -198,6 +198,9 @@ async fn only_a_certificate_of_the_members_authority_makes_a_member() {
     assert_eq!(eventually("members have described themselves", started).await, ["m0", "m1", "m2"]);
     let stranger = cluster.client(4).await.get("k", Some(GetOptions::new().with_serializable())).await.unwrap();
     assert_eq!(stranger.count(), 0);
+    let page = cluster.page(0, "/metrics").await;
+    let (_, expiry) = page.split_once("\ncauseway_store_peer_certificate_expires_timestamp_seconds ").unwrap();
+    assert!(expiry.lines().next().unwrap().parse::<f64>().unwrap() > 1e9, "{expiry}");
 }
 
 /// Regression: each certificate of the members' authority could speak as any member.
