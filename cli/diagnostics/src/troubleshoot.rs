@@ -142,6 +142,13 @@ fn remotes(dir: &Path, names: &[String]) -> Result<Vec<(String, PathBuf)>> {
     Ok(found)
 }
 
+/// The configured endpoints that are still members, or else the members. A host's file names the server that it has joined through.
+fn present_endpoints(config: &EtcdConfig) -> Vec<String> {
+    let known = kvstore::known_endpoints(config);
+    let configured: Vec<String> = config.endpoints.iter().filter(|url| known.contains(url)).cloned().collect();
+    if configured.is_empty() { known } else { configured }
+}
+
 /// Runs all steps of a connection.
 async fn examine(
     name: &str,
@@ -160,7 +167,7 @@ async fn examine(
     };
     report.good("Configuration", place.to_owned());
     let mut is_served = false;
-    for address in &config.endpoints {
+    for address in &present_endpoints(&config) {
         is_served |= endpoint::check(&mut report, &config, address, timeout).await;
     }
     // Hosts may know of members that their file does not name.

@@ -34,6 +34,7 @@ pub use connect_error::ConnectError;
 pub use dial::dial;
 pub use handshake::fault as handshake_fault;
 pub use member_states::{MemberState, Progress, member_states};
+pub use members::known_endpoints;
 
 use self::{connector::Connector, services::Services};
 use crate::{

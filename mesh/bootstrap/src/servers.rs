@@ -19,7 +19,7 @@ use anyhow::{Context, Result, bail, ensure};
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{OF_NAMED_MEMBERS, Purpose};
 use etcd_client::{Client, GetOptions, MemberAddOptions, MemberListResponse};
-use kvstore::EtcdConfig;
+use kvstore::{Backend, EtcdConfig};
 use model::NodeName;
 use netlink::Netlink;
 use serde::{Deserialize, Serialize};
@@ -147,7 +147,11 @@ pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -
         tokio::time::sleep(Duration::from_millis(250)).await;
     }
     files::write(&layout.store_admin(), &config_files::store_admin(&endpoints, layout), files::PRIVATE)?;
-    files::write(&layout.store_client(), &config_files::store_client(&endpoints, layout), files::PUBLIC)
+    files::write(&layout.store_client(), &config_files::store_client(&endpoints, layout), files::PUBLIC)?;
+    // A client saves the members with its first request. Until then this host would know only its own.
+    let store = kvstore::Etcd::connect(&root_config(layout)?, false)?;
+    tokio::time::timeout(STORE_TIMEOUT, store.status()).await.context("the store does not answer")??;
+    Ok(())
 }
 
 /// The numbers of the store's voters and learners.

@@ -23,22 +23,19 @@ pub(super) struct Members {
     /// The one that took the last connection.
     last: Option<Address>,
     scheme: &'static str,
-    /// The file of learned URLs, and its first line. They count only for the configuration that they were learned with.
+    /// The file of learned URLs, and its first line, which names the configuration that they were learned with.
     file: Option<(PathBuf, String)>,
 }
 
 impl Members {
     pub(super) fn new(config: &EtcdConfig, is_tls: bool) -> Self {
-        let file = config.members_file.clone().filter(|_| config.auto_sync_interval != Some(0));
-        let file = file.map(|path| (path, format!("# members of {}", config.endpoints.join(","))));
+        let file = members_file(config);
         let scheme = if is_tls { "https://" } else { "http://" };
         let (configured, order, urls) = Default::default();
         let mut members = Self { configured, order, urls, last: None, scheme, file };
         members.configure(config);
-        let saved = members.file.as_ref().and_then(|(path, head)| {
-            Some(std::fs::read_to_string(path).ok()?.strip_prefix(head.as_str())?.strip_prefix('\n')?.to_owned())
-        });
-        members.set(saved.unwrap_or_default().lines());
+        members.urls = members.usable(saved(config).iter().map(String::as_str));
+        members.arrange();
         members
     }
 
@@ -87,9 +84,7 @@ impl Members {
 
     /// Returns whether they have changed.
     fn set<'a>(&mut self, urls: impl Iterator<Item = &'a str>) -> bool {
-        let usable = urls.filter(|url| url.starts_with(self.scheme) && check_endpoint(url).is_ok());
-        let mut urls: Vec<String> = usable.take(MAX_LEARNED).map(str::to_owned).collect();
-        urls.sort_unstable();
+        let urls = self.usable(urls);
         // A single member's URL adds nothing, and behind a proxy it may be of no use.
         if urls == self.urls || (urls.len() < 2 && self.urls.is_empty()) {
             return false;
@@ -99,12 +94,40 @@ impl Members {
         true
     }
 
+    fn usable<'a>(&self, urls: impl Iterator<Item = &'a str>) -> Vec<String> {
+        let usable = urls.filter(|url| url.starts_with(self.scheme) && check_endpoint(url).is_ok());
+        let mut urls: Vec<String> = usable.take(MAX_LEARNED).map(str::to_owned).collect();
+        urls.sort_unstable();
+        urls
+    }
+
     fn arrange(&mut self) {
         let mut order: Vec<Endpoint> = self.urls.iter().map(|url| (url.clone(), Address::of(url))).collect();
         order.shuffle(&mut rand::rng());
         let others = self.configured.iter().filter(|(_, address)| order.iter().all(|(_, member)| member != address));
         self.order = [order.clone(), others.cloned().collect()].concat();
     }
+}
+
+/// The members that an earlier process has learned, or else the configured endpoints. These may be long gone.
+pub fn known_endpoints(config: &EtcdConfig) -> Vec<String> {
+    let saved = saved(config);
+    if saved.is_empty() { config.endpoints.clone() } else { saved }
+}
+
+fn members_file(config: &EtcdConfig) -> Option<(PathBuf, String)> {
+    let path = config.members_file.clone().filter(|_| config.auto_sync_interval != Some(0))?;
+    Some((path, format!("# members of {}", config.endpoints.join(","))))
+}
+
+/// The URLs in the file, if they were learned with this configuration or include one of its endpoints.
+fn saved(config: &EtcdConfig) -> Vec<String> {
+    let Some((path, head)) = members_file(config) else { return Vec::new() };
+    let text = std::fs::read_to_string(path).unwrap_or_default();
+    let urls = text.lines().skip(1).filter(|url| check_endpoint(url).is_ok()).take(MAX_LEARNED);
+    let urls: Vec<String> = urls.map(str::to_owned).collect();
+    let is_of_store = text.lines().next() == Some(&head) || config.endpoints.iter().any(|url| urls.contains(url));
+    if is_of_store { urls } else { Vec::new() }
 }
 
 #[cfg(test)]
@@ -127,5 +150,8 @@ mod tests {
         next.connected(Address::of("http://b:1"));
         assert_eq!(names(&next)[2], "http://b:1");
         assert_eq!(names(&members("http://a:11")), ["http://a:11"]);
+        assert_eq!(names(&members("http://c:1")).len(), 2, "a new server is given its own member");
+        next.learn(["http://c:1"].into_iter());
+        assert_eq!(names(&members("http://a:1")), ["http://c:1", "http://a:1"], "the survivor of a recovery counts");
     }
 }
