@@ -48,7 +48,7 @@ mod watch;
 mod tests;
 
 use std::{
-    collections::VecDeque,
+    collections::{BTreeSet, VecDeque},
     time::{Duration, Instant},
 };
 
@@ -140,6 +140,8 @@ pub(crate) struct Core {
     /// The request ID of the last change of the NOSPACE alarm that this member proposed.
     space_alarm: Option<u64>,
     lacks_room: bool,
+    /// Voters whose disk is full, or was when their alarm was raised.
+    were_full: BTreeSet<u64>,
     answers: Vec<(CallId, Answer)>,
     audits: Vec<Audit>,
     counts: Counts,
@@ -189,6 +191,7 @@ impl Core {
             snapshotting: false,
             space_alarm: None,
             lacks_room: false,
+            were_full: BTreeSet::new(),
             answers: Vec::new(),
             audits: Vec::new(),
             counts: Counts::default(),

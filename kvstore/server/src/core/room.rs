@@ -24,27 +24,38 @@ impl Core {
 
     /// At each tick, and when a member's disk has become full.
     pub(super) fn share_room(&mut self, now: Instant) {
-        if !self.consensus.is_leader() || self.state.members.is_alone() {
+        if self.state.members.is_alone() {
+            return;
+        }
+        self.note_full_members();
+        if !self.consensus.is_leader() {
             return;
         }
         let (own, members) = (self.state.member, &self.state.members);
-        let lacks_room = |id: &u64| if *id == own { self.lacks_room } else { self.peers.lacks_room(*id) };
         let running = members.voters().filter(|id| *id == own || self.is_active(now, *id));
-        let (full, with_room): (Vec<u64>, Vec<u64>) = running.partition(lacks_room);
+        let (full, with_room): (Vec<u64>, Vec<u64>) = running.partition(|id| self.is_member_full(*id));
         if with_room.len() <= members.voters().count() / 2 {
             return full.into_iter().for_each(|id| self.raise_no_space(now, id));
         }
-        // 0.3.0 does not tell whether it has room, and raises the alarm itself.
-        let is_for_disk =
-            |id: &u64| members.get(*id).is_some() && !self.state.over_quota.contains(id) && !self.runs_0_3(*id);
-        let raised =
-            self.state.alarms.iter().filter(|(kind, _)| *kind == NO_SPACE).map(|(_, id)| *id).find(is_for_disk);
-        if let Some(id) = raised {
+        let is_raised = |id: &u64| self.state.alarms.contains(&(NO_SPACE, *id)) && !self.state.over_quota.contains(id);
+        if let Some(id) = self.were_full.iter().copied().find(is_raised) {
             self.end_no_space(now, id);
         }
         let is_in_sync = |id: &u64| self.consensus.follower(*id).is_some_and(|it| it.matched >= self.state.applied);
         if let Some(next) = with_room.into_iter().find(is_in_sync).filter(|_| self.lacks_room) {
             self.consensus.hand_over_to(next);
         }
+    }
+
+    /// Only the alarms of these are ended. Another one may be meant to stay, as that of `migrate --freeze` is.
+    fn note_full_members(&mut self) {
+        let is_awaited = self.proposals.has(self.space_alarm);
+        self.were_full.retain(|id| is_awaited || self.state.alarms.contains(&(NO_SPACE, *id)));
+        let full: Vec<u64> = self.state.members.voters().filter(|id| self.is_member_full(*id)).collect();
+        self.were_full.extend(full);
+    }
+
+    fn is_member_full(&self, id: u64) -> bool {
+        if id == self.state.member { self.lacks_room } else { self.peers.lacks_room(id) }
     }
 }

@@ -196,4 +196,9 @@ fn writes_are_refused_only_while_no_majority_has_room() {
     three.machines[first].core.report_room();
     three.pass(Duration::from_secs(3));
     three.ask(third, write("3"), 9).unwrap().unwrap();
+
+    let freeze = pb::AlarmRequest { action: 1, member_id: id(first), alarm: NO_SPACE };
+    three.ask(third, Request::Alarm(freeze, freeze.encode_to_vec().into()), 9).unwrap().unwrap();
+    three.pass(Duration::from_secs(3));
+    assert_eq!(three.alarms(third), [(NO_SPACE, id(first))], "an administrator's alarm stays");
 }
