@@ -23,6 +23,8 @@ use super::health;
 const SCREEN: usize = 48;
 /// How long members of the store have to answer.
 const MEMBERS_WITHIN: Duration = Duration::from_secs(1);
+/// The same where the exit code depends on it.
+const VOTERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Fails if the agent is degraded, or if the cluster has an error.
 #[derive(clap::Args)]
@@ -64,6 +66,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     ensure!(!args.ignore_warnings, "--ignore-warnings is about a Kubernetes cluster: add --context");
     kubernetes::suggest_context(&args.view.socket);
     if args.wait {
+        let began = tokio::time::Instant::now();
         let ill = |health: &Healthz| (health.cilium.state != State::Ok).then(|| visible(&health.cilium.msg));
         let said = std::cell::RefCell::new(None);
         let ask = async || {
@@ -80,6 +83,9 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         if let Err(error) = retry::until(args.timeout, ask, ill).await {
             eprintln!("error: {error:#}");
         }
+        while args.brief && began.elapsed() < args.timeout && ill_voters(&args).await.is_some() {
+            tokio::time::sleep(MEMBERS_WITHIN).await;
+        }
     }
     args.view
         .show(async || {
@@ -87,7 +93,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             let degraded = health.cilium.state != State::Ok;
             match (args.brief, args.view.output.output) {
                 (true, _) if degraded => print(&brief(&health))?,
-                (true, _) => print("OK\n")?,
+                (true, _) => match ill_voters(&args).await {
+                    Some(ill) => return print(&format!("degraded: {ill}\n")).map(|()| ExitCode::FAILURE),
+                    None => print("OK\n")?,
+                },
                 (false, Form::Table) => {
                     let nodes = nodes(&args).await?;
                     let members = if health.kvstore.state == State::Failure { None } else { members(&args).await };
@@ -132,11 +141,24 @@ fn brief(health: &Healthz) -> String {
     format!("degraded: {}\n", shorten(&visible(&health.cilium.msg), REASON))
 }
 
-/// A line for a store with several members. This command asks them, so that thousands of agents need not.
-async fn members(args: &Args) -> Option<String> {
+/// This command asks the members of the store, so that thousands of agents need not.
+async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::MemberState>> {
     let options: BTreeMap<String, String> = args.view.socket.get(paths::OPTIONS).await.ok()?;
     let config = kvstore::Options::parse(options.get("kvstore-opt")?).ok()?.etcd_config().ok()?;
-    let members = kvstore::member_states(&config, MEMBERS_WITHIN).await;
+    Some(kvstore::member_states(&config, within).await)
+}
+
+/// What is wrong with voters of the store. Whoever restarts servers one by one must not go on meanwhile.
+async fn ill_voters(args: &Args) -> Option<String> {
+    let members = member_states(args, VOTERS_WITHIN).await?;
+    let ill: Vec<String> =
+        members.iter().filter(|it| !it.is_learner && !it.is_well()).map(ToString::to_string).collect();
+    (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
+}
+
+/// A line for a store with several members.
+async fn members(args: &Args) -> Option<String> {
+    let members = member_states(args, MEMBERS_WITHIN).await?;
     let msg = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
     let level = if members.iter().all(kvstore::MemberState::is_well) { State::Ok } else { State::Warning };
     (!members.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
