@@ -45,8 +45,8 @@ pub use member::{Membership, membership, node_address, options_of};
 pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
-    Promotion, ServerKit, admit_servers, become_server, count_members, may_have_other_servers, promote_learners,
-    remove_own_member, use_own_store,
+    Promotion, ServerKit, admit_servers, become_server, count_members, may_have_other_servers, prepare_removal,
+    promote_learners, remove_own_member, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

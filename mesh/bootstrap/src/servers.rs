@@ -19,7 +19,7 @@ use anyhow::{Context, Result, bail, ensure};
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{OF_NAMED_MEMBERS, Purpose};
 use etcd_client::{Client, GetOptions, MemberAddOptions, MemberListResponse};
-use kvstore::{Backend, EtcdConfig};
+use kvstore::{Backend, EtcdConfig, MemberState};
 use model::NodeName;
 use netlink::Netlink;
 use serde::{Deserialize, Serialize};
@@ -42,6 +42,8 @@ const KEYS: [&str; 3] = ["ca.key", "members-ca.crt", "members-ca.key"];
 const POOL: &str = "cluster-pool-ipv4-cidr";
 /// Time for one request to the store.
 const STORE_TIMEOUT: Duration = Duration::from_secs(15);
+/// Time for a member to say how it is.
+const ASKING: Duration = Duration::from_secs(3);
 
 /// What a new server gets from another. Never printed.
 #[derive(Serialize, Deserialize)]
@@ -184,6 +186,34 @@ async fn members(layout: &Layout) -> Result<MemberListResponse> {
 /// Whether this host was prepared for further servers, or is one.
 pub fn may_have_other_servers(layout: &Layout) -> bool {
     layout.pair(MEMBERS_CA).0.exists()
+}
+
+/// Makes sure that the store can do without this server's member. If that is the only voter, a learner becomes one.
+///
+/// # Errors
+///
+/// When the other voters would have no majority. Nothing is changed then.
+pub async fn prepare_removal(layout: &Layout, node: &NodeName) -> Result<()> {
+    let root = root_config(layout)?;
+    let states = kvstore::member_states(&root, ASKING).await;
+    let others: Vec<_> = states.iter().filter(|member| member.name != node.as_str()).collect();
+    let (learners, voters): (Vec<&MemberState>, Vec<_>) = others.iter().partition(|member| member.is_learner);
+    let is_only_voter = voters.is_empty();
+    let heirs = if is_only_voter { learners } else { voters };
+    let said: Vec<String> = others.iter().map(ToString::to_string).collect();
+    ensure!(
+        heirs.iter().filter(|member| member.is_well()).count() > heirs.len() / 2,
+        "the store would have no majority without this host's member ({})",
+        said.join(", ")
+    );
+    if is_only_voter {
+        let reach =
+            |learner: &etcd_client::Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
+        let promoting =
+            async { promote_learners(&mut kvstore::etcd_client(&root).await?, Promotion::All, reach).await };
+        tokio::time::timeout(STORE_TIMEOUT, promoting).await.context("the store does not answer")??;
+    }
+    Ok(())
 }
 
 /// Removes this server's member from the store.

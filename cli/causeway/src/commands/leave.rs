@@ -60,6 +60,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
+    if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout, &node).await {
+        ensure!(args.force, "nothing is changed: {error:#}; bring the other servers back, or repeat with --force");
+    }
     let store_data = super::downgrade::data_dir(&layout).ok().filter(|chosen| *chosen != layout.store_data);
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
     tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
