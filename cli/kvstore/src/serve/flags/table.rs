@@ -14,7 +14,7 @@ pub(in crate::serve) const FLAGS: [Flag; 136] = [
     flag("name", "default", Honoured("")),
     flag("data-dir", "", Honoured("by default `NAME.store`, not `NAME.etcd`")),
     flag("wal-dir", "", Refused("the log and the checkpoints are in --data-dir: put that on the fast disk")),
-    flag("snapshot-count", "10000", Accepted("a checkpoint is written when the log has a few segments")),
+    flag("snapshot-count", "10000", Accepted("a checkpoint is written when the log has two thirds of the size of the data")),
     flag("heartbeat-interval", "100", Honoured("at most 1000")),
     flag("election-timeout", "1000", Honoured("")),
     flag("initial-election-tick-advance", "true", Accepted("a member that is alone elects itself at once, and others wait for a timeout")),
