@@ -1,6 +1,7 @@
 //! Plain hosts with three servers, by the commands of `docs/store-members.md`.
 
 mod own_etcd;
+mod recovery;
 
 use std::time::{Duration, Instant};
 
@@ -126,7 +127,12 @@ fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
     hosts.host("a2")?.fails("causeway kvstore set --key greeting --value hello")?;
     follow(hosts, "After the loss of a majority")?;
     has_voters(hosts.host("a2")?, &["a2"])?;
-    says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
+    let a4 = hosts.host("a4")?;
+    says(a4, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))?;
+    // Its files name a lost server, and it has learned a list of one.
+    says(a4, "grep -c https /var/lib/causeway/store-members", |count| count.trim() == "2")?;
+    a4.run("systemctl restart causeway-agent")?;
+    says(a4, &format!("{}; true", add_pod("restarted")), |added| added.contains("10.3.1."))
 }
 
 fn follow(hosts: &Hosts, heading: &str) -> Result<()> {

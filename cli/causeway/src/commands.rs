@@ -29,6 +29,7 @@ pub(crate) mod monitor;
 pub(crate) mod node;
 pub(crate) mod objects;
 pub(crate) mod policy;
+pub(crate) mod recover;
 pub(crate) mod service;
 pub(crate) mod statedb;
 pub(crate) mod status;

@@ -40,6 +40,8 @@ enum Command {
     Join(commands::join::Args),
     /// Take this host out of its cluster, so that it can join another one
     Leave(commands::leave::Args),
+    /// Bring the store back on this server, after most servers are lost or from a snapshot
+    Recover(commands::recover::Args),
     /// Print the token that other hosts need to join this cluster
     Token(commands::token::Args),
     /// Create or change Services, policies and other objects for all hosts of the cluster
@@ -242,6 +244,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Up(args) => commands::up::run(args).await,
         Command::Join(args) => commands::join::run(args).await,
         Command::Leave(args) => commands::leave::run(&args).await,
+        Command::Recover(args) => commands::recover::run(args).await,
         Command::Token(args) => commands::token::run(&args).await,
         Command::Apply(args) => commands::objects::apply::run(args).await,
         Command::Get(args) => commands::objects::get::run(args).await,

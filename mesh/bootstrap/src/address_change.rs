@@ -12,13 +12,21 @@ use std::time::Duration;
 
 use anyhow::{Result, bail};
 use kvstore::{Backend, Etcd, EtcdConfig};
+use model::NodeName;
 use netlink::Netlink;
 
-use crate::first_host::host_of;
+use crate::first_host::{Writer, host_of, store_certificate};
+use crate::servers::{authority, issue_member};
 use crate::{Address, Layout, files};
 
 /// How long the store has to answer at an address.
 const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Clone, Copy)]
+pub(crate) struct Move {
+    pub(crate) old: Ipv4Addr,
+    pub(crate) new: Ipv4Addr,
+}
 
 /// Fails, with the way forward, if this host no longer has the address of its store.
 ///
@@ -45,8 +53,18 @@ pub(crate) fn lost_address(layout: &Layout) -> Result<Option<Ipv4Addr>> {
     Ok((!is_here).then_some(address))
 }
 
-/// Replaces the address in the first host's files.
-pub(crate) fn replace_address(layout: &Layout, old: Ipv4Addr, new: Ipv4Addr) -> Result<()> {
+/// Issues a server's certificates for its new address, and replaces the address in its files.
+pub(crate) fn move_store(
+    writer: &mut Writer<'_>,
+    layout: &Layout,
+    node: &NodeName,
+    Move { old, new }: Move,
+) -> Result<()> {
+    let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
+    writer.replace_pair("store", &store_certificate(&authority(layout, "ca")?, new, node, &networks)?)?;
+    if crate::may_have_other_servers(layout) {
+        issue_member(writer, layout, new, node)?;
+    }
     for path in [layout.cluster(), layout.process("agent")] {
         replace(&path, &format!("ipv4-node: {old}\n"), &format!("ipv4-node: {new}\n"))?;
     }

@@ -14,11 +14,11 @@ use model::{ClusterId, ClusterIdLayout, ClusterName, NodeName, Prefix};
 use netlink::Netlink;
 
 use crate::accounts::{ROOT, user};
-use crate::address_change::{check_store_address, lost_address, replace_address};
+use crate::address_change::{Move, check_store_address, lost_address, move_store};
 use crate::config_files::{self, Features, Overrides};
 use crate::hosts::{self, Hosts};
 use crate::token::Secret;
-use crate::{EtcdOptions, Layout, Token, files, hubble, membership, options_of, token};
+use crate::{EtcdOptions, Layout, Membership, Token, files, hubble, membership, options_of, token};
 
 /// The store's port on every host.
 pub(crate) const STORE_PORT: u16 = 2379;
@@ -39,6 +39,13 @@ pub struct SetupOptions {
     pub node: NodeName,
     /// The etcd to use, if any.
     pub etcd: EtcdOptions,
+    /// Whether the store has no other member. Only then can it move to another address.
+    pub is_only_member: bool,
+}
+
+struct Place {
+    address: String,
+    moves: Option<Move>,
 }
 
 /// Result of `causeway up`.
@@ -70,21 +77,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
     let mut moved_from = None;
     let (own, address) = match membership(layout)? {
         Some(member) => {
-            check_same_cluster(options, &member.own)?;
-            ensure!(
-                !options.enable_wireguard
-                    || options_of(layout, "agent")?.get("enable-wireguard").is_some_and(|it| it == "true"),
-                "cluster {} runs already: to encrypt, add `enable-wireguard: true` to {} on each host and restart its agent, \
-                 as docs/encryption.md says",
-                member.own.name,
-                layout.process("agent").display()
-            );
-            ensure!(
-                member.is_first,
-                "this host has joined cluster {}, which began on another host: nothing is changed; `causeway leave` takes \
-                 it out",
-                member.own.name
-            );
+            check_member(layout, options, &member)?;
             if layout.has_own_etcd() {
                 let address = with_own_etcd(layout, options)?;
                 return Ok(Setup {
@@ -95,35 +88,10 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                     token: token::current(layout)?,
                 });
             }
-            ensure!(
-                !options.etcd.is_given(),
-                "cluster {} has the built-in store: leave out --etcd-endpoints, or move its data first, as docs/store.md says",
-                member.own.name
-            );
-            let endpoint = member
-                .endpoints
-                .first()
-                .with_context(|| format!("{} names no endpoint", layout.store_client().display()))?;
-            let mut address = host_of(endpoint).to_owned();
-            match (lost_address(layout)?, options.address) {
-                (Some(old), Some(new)) => {
-                    ensure!(
-                        !crate::may_have_other_servers(layout),
-                        "the other servers look for this one at {old}: give it that address again, or replace it as \
-                         docs/store.md says"
-                    );
-                    check_own_address(new, &networks)?;
-                    let authority = writer.authority(&member.own.name)?;
-                    writer.replace_pair("store", &store_certificate(&authority, new, &options.node, &networks)?)?;
-                    replace_address(layout, old, new)?;
-                    (address, moved_from) = (new.to_string(), Some(old));
-                }
-                (None, Some(given)) if given.to_string() != address => bail!(
-                    "the store of cluster {} is at {address} already, not at {given}: leave out --address, or take \
-                     {address} from this host first to move the store",
-                    member.own.name
-                ),
-                _ => check_store_address(layout)?,
+            let Place { address, moves } = find_place(layout, options, &member, &networks)?;
+            if let Some(Move { old, new }) = moves {
+                move_store(&mut writer, layout, &options.node, Move { old, new })?;
+                moved_from = Some(old);
             }
             // A cluster without users in its store gets them once an administrator has created the list of its hosts,
             // because nothing else knows all of them.
@@ -163,6 +131,65 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
         }
     };
     Ok(Setup { own, written: writer.written, address, moved_from, token: token::current(layout)? })
+}
+
+/// Fails where [`set_up`] would refuse a cluster that exists with the built-in store. Changes nothing.
+///
+/// # Errors
+///
+/// Also when this host is in no cluster.
+pub fn check_set_up(layout: &Layout, options: &SetupOptions) -> Result<()> {
+    let member = membership(layout)?.context("this host is in no cluster")?;
+    let networks: Vec<IpNet> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
+    check_member(layout, options, &member)?;
+    find_place(layout, options, &member, &networks).map(drop)
+}
+
+fn check_member(layout: &Layout, options: &SetupOptions, member: &Membership) -> Result<()> {
+    check_same_cluster(options, &member.own)?;
+    ensure!(
+        !options.enable_wireguard
+            || options_of(layout, "agent")?.get("enable-wireguard").is_some_and(|it| it == "true"),
+        "cluster {} runs already: to encrypt, add `enable-wireguard: true` to {} on each host and restart its agent, \
+                 as docs/encryption.md says",
+        member.own.name,
+        layout.process("agent").display()
+    );
+    ensure!(
+        member.is_first,
+        "this host has joined cluster {}, which began on another host: nothing is changed; `causeway leave` takes \
+                 it out",
+        member.own.name
+    );
+    Ok(())
+}
+
+/// Where the built-in store is to be.
+fn find_place(layout: &Layout, options: &SetupOptions, member: &Membership, networks: &[IpNet]) -> Result<Place> {
+    ensure!(
+        !options.etcd.is_given(),
+        "cluster {} has the built-in store: leave out --etcd-endpoints, or move its data first, as docs/store.md says",
+        member.own.name
+    );
+    let endpoint = member.endpoints.first();
+    let address = host_of(endpoint.with_context(|| format!("{} names no endpoint", layout.store_client().display()))?);
+    match (lost_address(layout)?, options.address) {
+        (Some(old), Some(new)) => {
+            ensure!(
+                options.is_only_member,
+                "the other servers look for this one at {old}: give it that address again, or run `causeway join SERVER \
+                 TOKEN --server --address {new}`. If they are lost, run `causeway recover --address {new}`"
+            );
+            check_own_address(new, networks)?;
+            Ok(Place { address: new.to_string(), moves: Some(Move { old, new }) })
+        }
+        (None, Some(given)) if given.to_string() != address => bail!(
+            "the store of cluster {} is at {address} already, not at {given}: leave out --address, or take {address} from \
+             this host first to move the store",
+            member.own.name
+        ),
+        _ => check_store_address(layout).map(|()| Place { address: address.to_owned(), moves: None }),
+    }
 }
 
 /// Takes new endpoints and certificates for a cluster that exists. Returns the address at which hosts join.
@@ -380,6 +407,7 @@ mod tests {
             enable_wireguard: false,
             node,
             etcd: EtcdOptions::default(),
+            is_only_member: true,
         }
     }
 

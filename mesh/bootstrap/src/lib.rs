@@ -38,15 +38,15 @@ pub use address_change::{check_store_address, follow_store};
 pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join};
 pub use cluster_options::cluster_options;
 pub use defaults::{lib_dir, remember_defaults, remembered_defaults};
-pub use first_host::{Setup, SetupOptions, set_up};
+pub use first_host::{Setup, SetupOptions, check_set_up, set_up};
 pub use layout::Layout;
 pub use leave::forget_cluster;
 pub use member::{Membership, membership, node_address, options_of};
 pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
-    Promotion, ServerKit, admit_servers, become_server, count_members, may_have_other_servers, prepare_removal,
-    promote_learners, remove_own_member, use_own_store,
+    Answering, Promotion, ServerKit, admit_servers, ask_members, become_server, count_members, may_have_other_servers,
+    prepare_removal, promote_learners, rejoin, remove_own_member, set_data_aside, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

@@ -8,6 +8,7 @@
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
 mod promotion;
+mod recovery;
 mod shared_files;
 
 use std::collections::BTreeMap;
@@ -31,6 +32,7 @@ use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
+pub use recovery::{Answering, ask_members, rejoin, set_data_aside};
 pub(crate) use shared_files::share;
 
 const PEER_PORT: u16 = 2380;
@@ -121,7 +123,8 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     }
     writer.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))?;
     issue_member(&mut writer, layout, address, node)?;
-    let members = tokio::time::timeout(STORE_TIMEOUT, add_learner(layout, node, &peer_url(address))).await;
+    let members =
+        tokio::time::timeout(STORE_TIMEOUT, add_learner(&root_config(layout)?, node, &peer_url(address))).await;
     let members = members.context("the store does not answer: it needs a majority of its members")??;
     let store = with_name(&config_files::store(&client_url(address), STORE_PORT, layout), node.as_str());
     files::write(
@@ -254,8 +257,8 @@ impl ServerKit {
 }
 
 /// Returns `NAME=URL` of all members. A learner that an earlier attempt has added at this URL is taken over.
-async fn add_learner(layout: &Layout, node: &NodeName, url: &str) -> Result<Vec<String>> {
-    let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
+async fn add_learner(root: &EtcdConfig, node: &NodeName, url: &str) -> Result<Vec<String>> {
+    let mut store = kvstore::etcd_client(root).await?;
     let list = store.member_list().await.context("list the members of the store")?;
     let is_here = |member: &&etcd_client::Member| member.peer_urls().iter().any(|known| known == url);
     if let Some(old) =
@@ -293,13 +296,13 @@ fn root_config(layout: &Layout) -> Result<EtcdConfig> {
     Ok(EtcdConfig { cert_file: Some(cert), key_file: Some(key), ..kvstore::load_config(&layout.store_client())? })
 }
 
-fn issue_member(writer: &mut Writer<'_>, layout: &Layout, address: Ipv4Addr, node: &NodeName) -> Result<()> {
+pub(crate) fn issue_member(writer: &mut Writer<'_>, layout: &Layout, address: Ipv4Addr, node: &NodeName) -> Result<()> {
     let authority = authority(layout, MEMBERS_CA)?;
     writer.replace_pair("member", &authority.issue(node.as_str(), &[address.to_string()], Purpose::Server)?)?;
     writer.replace_pair("member-client", &authority.issue(node.as_str(), &[], Purpose::Client)?)
 }
 
-fn authority(layout: &Layout, name: &str) -> Result<Authority> {
+pub(crate) fn authority(layout: &Layout, name: &str) -> Result<Authority> {
     let (certificate, key) = layout.pair(name);
     let read = |path: &Path| files::read(path)?.with_context(|| format!("{} is missing", path.display()));
     Ok(Authority::load(&CertifiedKey { certificate: read(&certificate)?, key: read(&key)? })?)

@@ -6,13 +6,15 @@ use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
 use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, Started, Token};
+use model::NodeName;
 
 use super::host::{self, Host};
 
 /// Add this host to a cluster that was created on another host
 ///
 /// `causeway up` on any server of the cluster prints the complete command. On a host that has joined, the
-/// command follows a first host that has another address.
+/// command follows a first host that has another address. With --server it also brings back a server whose member was
+/// removed, has lost its data, or is of the store from before a recovery.
 #[derive(clap::Args)]
 pub(crate) struct Args {
     /// Name or address of a server, such as the cluster's first host, with :PORT if it is not 2381
@@ -38,13 +40,17 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let node = host::node_name(&layout)?;
     let (kit, local) = bootstrap::fetch_server_kit(&args.first_host, &args.token, &node).await?;
     args.token = kit.plain_token(&args.token);
-    if join(&args, &layout).await? != ExitCode::SUCCESS {
+    // The agent of a server that comes back may reach no store before its own member runs.
+    let is_server =
+        layout.store().exists() && bootstrap::may_have_other_servers(&layout) && is_own_token(&args, &layout)?;
+    if !is_server && join(&args, &layout).await? != ExitCode::SUCCESS {
         return Ok(ExitCode::FAILURE);
     }
     let chosen = bootstrap::options_of(&layout, "agent")?.get("ipv4-node").and_then(|address| address.parse().ok());
     let IpAddr::V4(address) = args.address.or(chosen).map_or(local, IpAddr::V4) else {
         bail!("a server needs an IPv4 address: give --address");
     };
+    let has_rejoined = is_server && rejoin(&args, &layout, &node, address).await?;
     if !layout.store().exists() {
         bootstrap::become_server(&layout, &kit, &node, address).await?;
     }
@@ -63,13 +69,37 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
         );
     }
     bootstrap::use_own_store(&layout, address, args.host.wait).await?;
-    tokio::task::block_in_place(|| bootstrap::enable(units))?;
+    let since = SystemTime::now();
+    if has_rejoined {
+        tokio::task::block_in_place(|| bootstrap::restart(&units[1..]))?;
+    }
+    if tokio::task::block_in_place(|| bootstrap::enable(units))? == Started::Yes && is_server {
+        args.host.wait_ready(since).await?;
+    }
     let (voters, learners) = bootstrap::count_members(&layout).await?;
     eprintln!("this host is a server, and the store has {} members", voters + learners);
     if (voters + learners) % 2 == 0 {
         eprintln!("its member votes once there is one more: only an odd number of voters survives more failures");
     }
     Ok(ExitCode::SUCCESS)
+}
+
+fn is_own_token(args: &Args, layout: &Layout) -> Result<bool> {
+    let authority = bootstrap::membership(layout)?.and_then(|member| member.authority);
+    Ok(authority.as_deref() == Some(args.token.authority()))
+}
+
+async fn rejoin(args: &Args, layout: &Layout, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
+    let data = super::downgrade::data_dir(layout)?;
+    let has_member = kvstore_server::has_member(&data)?;
+    let has_rejoined = bootstrap::rejoin(layout, &args.first_host, (node, address), (&data, has_member)).await?;
+    if has_rejoined {
+        eprintln!(
+            "this server becomes a new member of the store; what its former one had is in {}/before-*",
+            data.display()
+        );
+    }
+    Ok(has_rejoined)
 }
 
 async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {

@@ -4,12 +4,13 @@ use std::net::Ipv4Addr;
 use std::process::ExitCode;
 use std::time::SystemTime;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use bootstrap::{EtcdOptions, Layout, SetupOptions, Started};
 use cli_support::output::print;
 use model::{ClusterId, ClusterName, Prefix};
 
 use super::host::{self, Host};
+use super::recover::Recovery;
 
 /// Begin a cluster on this host: certificates, configuration, store, operator and agent
 ///
@@ -31,7 +32,7 @@ pub(crate) struct Args {
     /// Encrypt the packets of pods between hosts, by WireGuard; hosts that join do the same
     #[arg(long)]
     enable_wireguard: bool,
-    /// Make this server's member the only one of the store, after most servers are lost for good
+    /// Make this server's member the only one of the store, after most servers are lost for good: the same as `causeway recover`
     #[arg(long)]
     force_new_cluster: bool,
     #[command(flatten)]
@@ -51,19 +52,24 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         pool: args.cluster_pool_ipv4_cidr,
         enable_wireguard: args.enable_wireguard,
         node: host::node_name(&layout)?,
+        is_only_member: args.force_new_cluster || args.address.is_none() || is_only_member(&layout),
     };
     if args.force_new_cluster {
-        anyhow::ensure!(layout.store().exists(), "this host has no store: run the command on a server");
-        let data = super::downgrade::data_dir(&layout)?;
-        tokio::task::block_in_place(|| {
-            bootstrap::disable("causeway-store")?;
-            kvstore_server::force_new_cluster(&data).with_context(|| format!("recover the store in {}", data.display()))
-        })?;
-        eprintln!(
-            "this host's member is now the only one of the store; run `causeway leave --force` on other servers that return"
-        );
+        Recovery::check(&layout, &options, None, false).await?.carry_out()?;
     }
-    let setup = bootstrap::set_up(&layout, &options, operator::default_pool)?;
+    set_up(&args.host, &options).await
+}
+
+/// False if that is not known.
+fn is_only_member(layout: &Layout) -> bool {
+    let stored = || kvstore_server::inspect(&super::downgrade::data_dir(layout).ok()?).ok();
+    !bootstrap::may_have_other_servers(layout) || stored().is_some_and(|stored| stored.other_members == 0)
+}
+
+/// Writes what is missing, starts the processes, and prints the command for other hosts.
+pub(super) async fn set_up(host: &Host, options: &SetupOptions) -> Result<ExitCode> {
+    let layout = host.layout();
+    let setup = bootstrap::set_up(&layout, options, operator::default_pool)?;
     let own = &setup.own;
     let since = SystemTime::now();
     match setup.written.len() {
@@ -84,10 +90,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     let started = tokio::task::block_in_place(|| bootstrap::enable(bootstrap::of_server(&layout)))?;
     let is_ready = match started {
         Started::Yes => {
-            args.host.wait_ready(since).await?;
+            host.wait_ready(since).await?;
             true
         }
-        Started::NotInstalled => args.host.start_by_hand(&by_hand(&layout)).await,
+        Started::NotInstalled => host.start_by_hand(&by_hand(&layout)).await,
     };
     match setup.moved_from {
         None => eprintln!("other hosts join by this command, as root:"),

@@ -59,6 +59,9 @@ pub struct StoredMember {
 pub enum RecoverError {
     #[error(transparent)]
     Disk(Box<dyn std::error::Error + Send + Sync>),
+    /// A store runs on the directory.
+    #[error("{0}")]
+    Locked(String),
     #[error("{path}: {source}")]
     Checkpoint { path: String, source: Box<dyn std::error::Error + Send + Sync> },
     #[error("the log does not continue what is stored: {0}")]
@@ -257,5 +260,8 @@ fn load(now: Instant, mut checkpoint: disk::Checkpoint) -> Result<State, Recover
 }
 
 fn of_disk(error: DiskError) -> RecoverError {
-    RecoverError::Disk(Box::new(error))
+    match error {
+        DiskError::Locked { .. } => RecoverError::Locked(error.to_string()),
+        _ => RecoverError::Disk(Box::new(error)),
+    }
 }

@@ -1,0 +1,197 @@
+//! `causeway recover`: makes this server the only member of the store, with its own data or with a snapshot.
+//!
+//! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
+
+use std::net::Ipv4Addr;
+use std::path::{Path, PathBuf};
+use std::process::ExitCode;
+
+use anyhow::{Context, Result, bail, ensure};
+use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
+use kvstore_server::RecoverError;
+use kvstore_server::snapshot::{self, Restore};
+
+use super::host::{self, Host};
+
+const UNIT: &str = "causeway-store";
+
+/// Bring the store back on this server, after most servers are lost or from a snapshot
+///
+/// Asks the other servers first, and refuses while their store works or one of them has later writes. Afterwards they come
+/// back by `causeway join ADDRESS TOKEN --server`; their pods keep running.
+#[derive(clap::Args)]
+pub(crate) struct Args {
+    /// Go on from this snapshot; this server's data is set aside [default: go on from that data]
+    #[arg(long, value_name = "FILE")]
+    snapshot: Option<PathBuf>,
+    /// This host's address, if it has lost the one that the store had
+    #[arg(long, value_name = "IP")]
+    address: Option<Ipv4Addr>,
+    /// Go on although other members work or have later writes; they stop, and those writes are lost
+    #[arg(long)]
+    force: bool,
+    /// Only check, and say what would be lost
+    #[arg(long)]
+    dry_run: bool,
+    #[command(flatten)]
+    host: Host,
+}
+
+/// A recovery that has passed its checks.
+pub(super) struct Recovery {
+    data: PathBuf,
+    snapshot: Option<PathBuf>,
+    /// The IDs of the stores whose members answer.
+    cluster_ids: Vec<u64>,
+}
+
+pub(crate) async fn run(args: Args) -> Result<ExitCode> {
+    let layout = args.host.layout();
+    let options = SetupOptions {
+        name: None,
+        id: None,
+        address: args.address,
+        pool: None,
+        enable_wireguard: false,
+        node: host::node_name(&layout)?,
+        etcd: EtcdOptions::default(),
+        is_only_member: true,
+    };
+    let recovery = Recovery::check(&layout, &options, args.snapshot, args.force).await?;
+    if args.dry_run {
+        eprintln!("nothing is changed");
+        return Ok(ExitCode::SUCCESS);
+    }
+    recovery.carry_out()?;
+    super::up::set_up(&args.host, &options).await
+}
+
+// === impl Recovery ===
+
+impl Recovery {
+    /// Changes nothing, and says what will be lost.
+    pub(super) async fn check(
+        layout: &Layout,
+        options: &SetupOptions,
+        snapshot: Option<PathBuf>,
+        force: bool,
+    ) -> Result<Self> {
+        ensure!(
+            layout.store().exists(),
+            "this host has no store: run the command on a server, or put a server's /etc/causeway here"
+        );
+        bootstrap::check_set_up(layout, options)?;
+        let data = super::downgrade::data_dir(layout)?;
+        let saved = snapshot.as_deref().map(snapshot::summary).transpose()?.map(|summary| summary.revision);
+        ensure!(
+            saved.is_some() || kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data),
+            "{} has no data to go on from: run the command on another server, or give --snapshot",
+            data.display()
+        );
+        let members = bootstrap::ask_members(layout).await?;
+        let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
+        // A member that runs has the lock, and has answered.
+        let kept = saved.or(own).or_else(|| kvstore_server::inspect(&data).ok().map(|stored| stored.revision));
+        if let Some(objection) = objection(&members, kept.filter(|_| saved.is_none())).filter(|_| !force) {
+            bail!(
+                "nothing is changed: {objection}. `causeway recover --force` goes on all the same, and stops the other members"
+            );
+        }
+        eprintln!("{}", losses(&members, kept));
+        Ok(Self { data, snapshot, cluster_ids: members.iter().map(|member| member.cluster_id).collect() })
+    }
+
+    /// Leaves the store stopped, unless it fails.
+    pub(super) fn carry_out(self) -> Result<()> {
+        tokio::task::block_in_place(|| {
+            bootstrap::disable(UNIT)?;
+            let done = match &self.snapshot {
+                Some(file) => self.restore(file),
+                None => Ok(kvstore_server::force_new_cluster(&self.data)?),
+            };
+            if done.is_err() && kvstore_server::has_member(&self.data)? {
+                // The first error is the one to tell.
+                drop(bootstrap::enable(&[UNIT]));
+            }
+            done.with_context(|| format!("recover the store in {}", self.data.display()))
+        })?;
+        eprintln!(
+            "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
+             --server`, with the token of `causeway token --server`"
+        );
+        Ok(())
+    }
+
+    fn restore(&self, file: &Path) -> Result<()> {
+        let mut former_clusters = match kvstore_server::inspect(&self.data) {
+            Err(running @ RecoverError::Locked(_)) => return Err(running.into()),
+            // Data that is missing or damaged is a reason to restore.
+            stored => stored.map(|stored| stored.cluster_ids).unwrap_or_default(),
+        };
+        former_clusters.extend(&self.cluster_ids);
+        former_clusters.sort_unstable();
+        former_clusters.dedup();
+        let restored = self.data.join("restoring");
+        files::remove(&restored)?;
+        snapshot::restore(file, &Restore { data_dir: restored.clone(), former_clusters, ..Restore::default() })?;
+        if let Some(aside) = bootstrap::set_data_aside(&self.data)? {
+            eprintln!("the data from before is in {}; remove it when all is well", aside.display());
+        }
+        // With the log last, no store starts on a half.
+        for name in ["checkpoints", "wal"] {
+            std::fs::rename(restored.join(name), self.data.join(name))
+                .with_context(|| format!("put {name} in place"))?;
+        }
+        std::fs::File::open(&self.data)?.sync_all()?;
+        files::remove(&restored)
+    }
+}
+
+/// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.
+fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String> {
+    let others = || members.iter().filter(|member| !member.is_own);
+    if let Some(working) = others().find(|member| member.has_leader) {
+        return Some(format!(
+            "the store works, since the member at {} has a leader. To bring only this server back, run `causeway join {0} TOKEN \
+             --server`",
+            working.host
+        ));
+    }
+    let (own, furthest) = (own_revision?, others().max_by_key(|member| member.revision)?);
+    (furthest.revision > own).then(|| {
+        format!(
+            "the member at {} has revision {}, and this one {own}: run the command there",
+            furthest.host, furthest.revision
+        )
+    })
+}
+
+fn losses(members: &[Answering], kept: Option<i64>) -> String {
+    let Some(kept) = kept else { return "writes that this server's member lacks are lost".to_owned() };
+    let start = format!("the store goes on from revision {kept}");
+    match members.iter().max_by_key(|member| member.revision).filter(|member| member.revision > kept) {
+        Some(furthest) => {
+            format!("{start}; the writes up to revision {}, which {} has, are lost", furthest.revision, furthest.host)
+        }
+        None => format!("{start}; later writes, if there were any, are lost"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn member(host: &str, revision: i64, has_leader: bool) -> Answering {
+        Answering { host: host.to_owned(), is_own: host == "own", cluster_id: 7, revision, has_leader }
+    }
+
+    #[test]
+    fn a_working_store_and_a_member_with_later_writes_are_objections() {
+        assert_eq!(objection(&[member("own", 5, true)], Some(5)), None, "a run that was cut short is repeated");
+        assert!(objection(&[member("a2", 5, true)], Some(5)).unwrap().contains("the store works"));
+        let survivors = [member("own", 5, false), member("a2", 9, false)];
+        assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
+        assert_eq!(objection(&survivors, None), None);
+        assert!(losses(&survivors, Some(3)).contains("up to revision 9, which a2 has"));
+    }
+}

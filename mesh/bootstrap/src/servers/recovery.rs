@@ -1,0 +1,135 @@
+//! What a recovery needs of the servers: what their members say, and the way back for one that is no member any more.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::net::{IpAddr, Ipv4Addr};
+use std::path::{Path, PathBuf};
+
+use anyhow::{Context, Result, bail};
+use etcd_client::{Member, ResponseHeader};
+use kvstore::EtcdConfig;
+use model::NodeName;
+use netlink::Netlink;
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::{ASKING, STORE_TIMEOUT, add_learner, may_have_other_servers, peer_url, root_config};
+use crate::address_change::{Move, lost_address, move_store};
+use crate::first_host::{STORE_PORT, Writer, host_of};
+use crate::{Address, Layout, files};
+
+/// How the names of the folders with earlier data begin, within the data directory. That may be a mount point.
+const ASIDE: &str = "before-";
+const INITIAL_CLUSTER: &str = "initial-cluster:";
+
+/// A member that answers.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Answering {
+    /// Its address.
+    pub host: String,
+    /// Whether it runs on this host.
+    pub is_own: bool,
+    /// The ID of its store.
+    pub cluster_id: u64,
+    /// The revision that it has.
+    pub revision: i64,
+    /// Whether its store works.
+    pub has_leader: bool,
+}
+
+/// Asks each member that this server has heard of.
+///
+/// # Errors
+///
+/// When this host's files cannot be read.
+pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
+    if !may_have_other_servers(layout) {
+        return Ok(Vec::new());
+    }
+    let root = root_config(layout)?;
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    let first_members = options.lines().filter_map(|line| line.strip_prefix(INITIAL_CLUSTER));
+    let first_members = first_members.flat_map(|list| list.split(',')).map(str::to_owned);
+    let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(first_members);
+    let hosts: BTreeSet<String> = urls.map(|url| host_of(&url).to_owned()).collect();
+    let own: Vec<IpAddr> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect();
+    let mut asking = JoinSet::new();
+    for host in hosts {
+        let (config, is_own) = (only_at(&root, &host), host.parse().is_ok_and(|ip| own.contains(&ip)));
+        asking.spawn(timeout(ASKING, async move {
+            let status = kvstore::etcd_client(&config).await.ok()?.status().await.ok()?;
+            let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
+            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0 })
+        }));
+    }
+    let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
+    answers.sort_by(|a, b| a.host.cmp(&b.host));
+    Ok(answers)
+}
+
+/// Moves all of a member that does not run into a new folder within its data directory, and returns that.
+///
+/// # Errors
+///
+/// When a file cannot be moved. The call can be repeated.
+pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
+    let aside = data.join(format!("{ASIDE}{}", runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis()));
+    // Without the log first, no store starts on what is left.
+    for name in ["wal", "checkpoints", "retired", "cluster-token"].into_iter().filter(|name| data.join(name).exists()) {
+        files::folder(&aside)?;
+        fs::rename(data.join(name), aside.join(name)).with_context(|| format!("move {name} to {}", aside.display()))?;
+    }
+    Ok(aside.exists().then_some(aside))
+}
+
+/// Makes a server a new member of the store on `server`, unless it is one. `data` is its data directory, and `has_member` says whether
+/// a member may run on that. Returns whether it has; its store is stopped then. A run that was cut short can be repeated.
+///
+/// # Errors
+///
+/// When that store does not answer or refuses, or this server's member works in another.
+pub async fn rejoin(
+    layout: &Layout,
+    server: &Address,
+    (node, address): (&NodeName, Ipv4Addr),
+    (data, has_member): (&Path, bool),
+) -> Result<bool> {
+    let (root, url) = (only_at(&root_config(layout)?, &server.host), peer_url(address));
+    let silent = || format!("nothing is changed: the store at {} does not answer", server.host);
+    let mut store = kvstore::etcd_client(&root).await?;
+    let list = timeout(STORE_TIMEOUT, store.member_list()).await.with_context(silent)?.with_context(silent)?;
+    if has_member && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
+        return Ok(false);
+    }
+    let cluster_id = list.header().map(ResponseHeader::cluster_id);
+    let works_apart = |it: &Answering| it.is_own && it.has_leader && Some(it.cluster_id) != cluster_id;
+    if ask_members(layout).await?.iter().any(works_apart) {
+        bail!(
+            "nothing is changed: this server's member works in another store than that of {}. To give up what that one has, run \
+             `systemctl stop causeway-store` and repeat the command",
+            server.host
+        );
+    }
+    for id in list.members().iter().filter(|member| member.name() == node.as_str()).map(Member::id) {
+        let removed = timeout(STORE_TIMEOUT, store.member_remove(id)).await.with_context(silent)?;
+        removed.context("nothing is changed: the store does not let this host's former member go")?;
+    }
+    tokio::task::block_in_place(|| crate::disable("causeway-store"))?;
+    set_data_aside(data)?;
+    if let Some(old) = lost_address(layout)? {
+        move_store(&mut Writer::new(layout), layout, node, Move { old, new: address })?;
+    }
+    let members =
+        timeout(STORE_TIMEOUT, add_learner(&root, node, &url)).await.context("the store does not answer")??;
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    let kept: String =
+        options.lines().filter(|line| !line.starts_with(INITIAL_CLUSTER)).flat_map(|line| [line, "\n"]).collect();
+    files::write_options(&layout.store(), &format!("{kept}{INITIAL_CLUSTER} \"{}\"\n", members.join(",")))?;
+    Ok(true)
+}
+
+/// The configuration for the member on one host.
+fn only_at(root: &EtcdConfig, host: &str) -> EtcdConfig {
+    let endpoints = vec![format!("https://{host}:{STORE_PORT}")];
+    EtcdConfig { endpoints, auto_sync_interval: None, members_file: None, ..root.clone() }
+}

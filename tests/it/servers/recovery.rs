@@ -1,0 +1,74 @@
+//! `causeway recover`, and the ways back for the other servers and hosts.
+
+use anyhow::{Result, ensure};
+use testbed::wait_until;
+
+use super::{add_pod, begin, follow, grow, has_voters, start};
+use crate::hosts::steps::{on_hosts, refuses, says};
+use crate::hosts::{Host, Hosts, WITHIN};
+
+#[test]
+fn a_recovery_leaves_one_store_that_all_find() {
+    on_hosts(start)
+        .stage("a cluster", begin)
+        .stage("three servers", grow)
+        .stage("a working store", a_working_store_is_left_alone)
+        .stage("a restore", a_snapshot_takes_the_place_of_all_members)
+        .stage("a lost disk", a_server_without_its_data_comes_back)
+        .stage("another address", the_survivor_moves)
+        .run();
+}
+
+fn has_value(host: &Host, value: &str) -> Result<()> {
+    says(host, "causeway kvstore get k; true", |read| read.contains(value))
+}
+
+/// Regression: `up --force-new-cluster` retired the two healthy members. A server whose member was down lost the store.
+fn a_working_store_is_left_alone(hosts: &Hosts) -> Result<()> {
+    let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    a1.run("causeway kvstore set --key k --value saved; causeway kvstore snapshot save /mnt/store.snapshot")?;
+    a3.run("systemctl stop causeway-store; systemctl restart causeway-agent")?;
+    says(a3, "causeway status --brief; true", |brief| brief.contains("degraded: store members: a3 does not answer"))?;
+    wait_until("the others take a write", WITHIN, || a3.run("causeway kvstore set --key k --value later"))?;
+    for command in
+        ["causeway recover", "causeway up --force-new-cluster", "causeway recover --snapshot /mnt/store.snapshot"]
+    {
+        refuses(a3, command, "nothing is changed: the store works")?;
+    }
+    refuses(a3, "causeway recover --force --address 192.0.2.1", "already")?;
+    a3.run("systemctl start causeway-store; causeway status --brief --wait")?;
+    has_value(a3, "later")
+}
+
+/// rancher/rke2#2857. Regression: the restored member was a second store, and clients took either.
+fn a_snapshot_takes_the_place_of_all_members(hosts: &Hosts) -> Result<()> {
+    follow(hosts, "Restore a snapshot")?;
+    has_voters(hosts.host("a1")?, &["a1", "a2", "a3"])?;
+    for name in ["a1", "a2", "a3"] {
+        has_value(hosts.host(name)?, "saved")?;
+    }
+    says(hosts.host("a4")?, &format!("{}; true", add_pod("restored")), |added| added.contains("10.3.1."))
+}
+
+fn a_server_without_its_data_comes_back(hosts: &Hosts) -> Result<()> {
+    let (a2, token) = (hosts.host("a2")?, hosts.host("a1")?.run("causeway token --server")?);
+    a2.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
+    a2.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
+    has_voters(a2, &["a1", "a2", "a3"])
+}
+
+/// siderolabs/talos#12720. Regression: a store that had ever admitted servers could not move.
+fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
+    let (a2, a4) = (hosts.host("a2")?, hosts.host("a4")?);
+    ["a1", "a3"].into_iter().try_for_each(|name| hosts.host(name)?.lose())?;
+    a2.run(
+        "systemctl stop causeway-store; gateway=$(ip route show default | cut -d' ' -f3)
+         ip address del 192.168.50.32/24 dev eth0; ip address add 192.168.50.42/24 dev eth0; ip route replace default via $gateway",
+    )?;
+    refuses(a2, "causeway up --address 192.168.50.42", "causeway recover --address 192.168.50.42")?;
+    let join = a2.run("causeway recover --address 192.168.50.42")?;
+    ensure!(join.starts_with("causeway join 192.168.50.42 "), "{join}");
+    has_value(a2, "saved")?;
+    a4.run(&join)?;
+    says(a4, &format!("{}; true", add_pod("moved")), |added| added.contains("10.3.1."))
+}
