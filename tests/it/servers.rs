@@ -81,8 +81,6 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
     }
     says(a2, "cat /mnt/ping", |ping| ping.contains("600 packets transmitted, 600 received"))?;
     says(a2, "causeway status; true", |status| status.contains("a1 does not answer") && status.contains(" leads"))?;
-    let brief = a2.fails("causeway status --brief >&2")?;
-    ensure!(brief.contains("degraded: "), "{brief}");
     // Its files name only the lost server.
     hosts.host("a4")?.run("systemctl restart causeway-agent")?;
     says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))

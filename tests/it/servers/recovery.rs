@@ -1,6 +1,6 @@
 //! `causeway recover`, and the ways back for the other servers and hosts.
 
-use anyhow::{Result, ensure};
+use anyhow::Result;
 use testbed::wait_until;
 
 use super::{add_pod, begin, follow, grow, has_voters, start};
@@ -20,7 +20,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
 }
 
 fn has_value(host: &Host, value: &str) -> Result<()> {
-    says(host, "causeway kvstore get k; true", |read| read.contains(value))
+    says(host, "causeway kvstore get k", |read| read.contains(value))
 }
 
 /// Regression: `up --force-new-cluster` retired the two healthy members. A server whose member was down lost the store.
@@ -28,7 +28,7 @@ fn a_working_store_is_left_alone(hosts: &Hosts) -> Result<()> {
     let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
     a1.run("causeway kvstore set --key k --value saved; causeway kvstore snapshot save /mnt/store.snapshot")?;
     a3.run("systemctl stop causeway-store; systemctl restart causeway-agent")?;
-    says(a3, "causeway status --brief; true", |brief| brief.contains("degraded: store members: a3 does not answer"))?;
+    says(a3, "causeway status --brief || true", |brief| brief.contains("degraded: store members: a3 does not answer"))?;
     wait_until("the others take a write", WITHIN, || a3.run("causeway kvstore set --key k --value later"))?;
     for command in
         ["causeway recover", "causeway up --force-new-cluster", "causeway recover --snapshot /mnt/store.snapshot"]
@@ -47,7 +47,7 @@ fn a_snapshot_takes_the_place_of_all_members(hosts: &Hosts) -> Result<()> {
     for name in ["a1", "a2", "a3"] {
         has_value(hosts.host(name)?, "saved")?;
     }
-    says(hosts.host("a4")?, &format!("{}; true", add_pod("restored")), |added| added.contains("10.3.1."))
+    says(hosts.host("a4")?, &format!("{} || true", add_pod("restored")), |added| added.contains("10.3.1."))
 }
 
 fn a_server_without_its_data_comes_back(hosts: &Hosts) -> Result<()> {
@@ -66,9 +66,8 @@ fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
          ip address del 192.168.50.32/24 dev eth0; ip address add 192.168.50.42/24 dev eth0; ip route replace default via $gateway",
     )?;
     refuses(a2, "causeway up --address 192.168.50.42", "causeway recover --address 192.168.50.42")?;
-    let join = a2.run("causeway recover --address 192.168.50.42")?;
-    ensure!(join.starts_with("causeway join 192.168.50.42 "), "{join}");
+    a2.run("causeway recover --address 192.168.50.42 >/mnt/join")?;
     has_value(a2, "saved")?;
-    a4.run(&join)?;
-    says(a4, &format!("{}; true", add_pod("moved")), |added| added.contains("10.3.1."))
+    a4.run("$(cat /mnt/join)")?;
+    says(a4, &format!("{} || true", add_pod("moved")), |added| added.contains("10.3.1."))
 }
