@@ -32,7 +32,7 @@ use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
-pub use recovery::{Answering, ask_members, rejoin, set_data_aside};
+pub use recovery::{Answering, ask_members, rejoin, set_data_aside, store_ids};
 pub(crate) use shared_files::share;
 
 const PEER_PORT: u16 = 2380;

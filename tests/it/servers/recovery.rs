@@ -15,6 +15,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .stage("a working store", a_working_store_is_left_alone)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
+        .stage("a restore while the others are off", servers_that_were_off_stop_their_members)
         .stage("another address", the_survivor_moves)
         .run();
 }
@@ -54,6 +55,22 @@ fn a_server_without_its_data_comes_back(hosts: &Hosts) -> Result<()> {
     let (a2, token) = (hosts.host("a2")?, hosts.host("a1")?.run("causeway token --server")?);
     a2.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
     a2.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
+    has_voters(a2, &["a1", "a2", "a3"])
+}
+
+/// Regression: neither the empty disk nor the snapshot told which store was replaced, and the two others went on with it.
+fn servers_that_were_off_stop_their_members(hosts: &Hosts) -> Result<()> {
+    let (a2, others) = (hosts.host("a2")?, [hosts.host("a1")?, hosts.host("a3")?]);
+    others.iter().try_for_each(|host| host.run("systemctl stop causeway-store").map(drop))?;
+    a2.run(
+        "systemctl stop causeway-store; rm -r /var/lib/causeway-store; causeway recover --snapshot /mnt/store.snapshot",
+    )?;
+    let token = a2.run("causeway token --server")?;
+    for host in others {
+        host.run("systemctl start causeway-store || true")?;
+        says(host, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
+    }
+    others.iter().try_for_each(|host| host.run(&format!("causeway join --server 192.168.50.32 {token}")).map(drop))?;
     has_voters(a2, &["a1", "a2", "a3"])
 }
 

@@ -41,7 +41,7 @@ pub(crate) struct Args {
 pub(super) struct Recovery {
     data: PathBuf,
     snapshot: Option<PathBuf>,
-    /// The IDs of the stores whose members answer.
+    /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
 }
 
@@ -98,7 +98,9 @@ impl Recovery {
             );
         }
         eprintln!("{}", losses(&members, kept));
-        Ok(Self { data, snapshot, cluster_ids: members.iter().map(|member| member.cluster_id).collect() })
+        let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
+        cluster_ids.extend(members.iter().map(|member| member.cluster_id));
+        Ok(Self { data, snapshot, cluster_ids })
     }
 
     /// Leaves the store stopped, unless it fails.

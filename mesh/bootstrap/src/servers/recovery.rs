@@ -20,6 +20,8 @@ use crate::{Address, Layout, files};
 
 /// How the names of the folders with earlier data begin, within the data directory. That may be a mount point.
 const ASIDE: &str = "before-";
+/// The file in `pki/` with the IDs that the cluster's store has had, a line each. A lost disk and a snapshot do not tell them.
+const STORE_IDS: &str = "store-ids";
 const INITIAL_CLUSTER: &str = "initial-cluster:";
 
 /// A member that answers.
@@ -65,6 +67,26 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
     let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
     answers.sort_by(|a, b| a.host.cmp(&b.host));
     Ok(answers)
+}
+
+/// The IDs of the stores that this server has seen.
+///
+/// # Errors
+///
+/// When the file cannot be read.
+pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
+    let text = files::read(&pki.join(STORE_IDS))?.unwrap_or_default();
+    Ok(text.lines().filter_map(|line| u64::from_str_radix(line.trim(), 16).ok()).collect())
+}
+
+pub(super) async fn note_store_id(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
+    let id = store.member_list().await?.header().context("the answer has no header")?.cluster_id();
+    let known = store_ids(pki)?;
+    if known.contains(&id) {
+        return Ok(());
+    }
+    let text: String = known.into_iter().chain([id]).map(|id| format!("{id:x}\n")).collect();
+    files::write(&pki.join(STORE_IDS), &text, files::PUBLIC)
 }
 
 /// Moves all of a member that does not run into a new folder within its data directory, and returns that.
