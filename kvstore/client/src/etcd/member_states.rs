@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use futures_util::future::join_all;
+use futures_util::future::{join_all, select_ok};
 use tokio::time::timeout;
 
 use super::client;
 use crate::{Address, EtcdConfig, HostAlias};
+
+/// Among the errors in the status of a member of our store.
+const FULL_DISK: &str = "its disk is full";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
@@ -23,6 +26,8 @@ pub enum Progress {
     Behind(u64),
     /// It answers, and knows no leader.
     NoLeader,
+    /// It takes writes only until its log is full too.
+    FullDisk,
     Silent,
     /// It has not answered, but the configuration does not have an address for each member.
     Unknown,
@@ -30,8 +35,14 @@ pub enum Progress {
 
 /// The members by name; none if the store does not list them within `limit`, or has only one.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
-    let listing = async { client(config).await.ok()?.member_list().await.ok() };
-    let Ok(Some(list)) = timeout(limit, listing).await else { return Vec::new() };
+    // The member that a client would choose may take connections and answer nothing.
+    let mut sources = vec![config.clone()];
+    let known = Some(super::known_endpoints(config)).filter(|urls| urls.len() > 1).unwrap_or_default();
+    sources.extend(known.iter().flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))));
+    let listings = sources
+        .iter()
+        .map(|source| Box::pin(async move { client(source).await.map_err(drop)?.member_list().await.map_err(drop) }));
+    let Ok(Ok((list, _))) = timeout(limit, select_ok(listings)).await else { return Vec::new() };
     let members = list.members();
     if members.len() < 2 {
         return Vec::new();
@@ -51,6 +62,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         is_learner: member.is_learner(),
         is_leader: leader == Some(member.id()),
         progress: match answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == member.id())) {
+            Some(status) if status.errors().iter().any(|error| error == FULL_DISK) => Progress::FullDisk,
             Some(status) if status.leader() == 0 => Progress::NoLeader,
             Some(status) => Progress::Behind(furthest - status.raft_applied_index()),
             None if is_learning || config.address_file.is_some() || places.len() >= members.len() => Progress::Silent,
@@ -89,6 +101,7 @@ impl std::fmt::Display for MemberState {
         write!(f, "{}{} ", self.name, if self.is_learner { " (learner)" } else { "" })?;
         match self.progress {
             Progress::Silent => f.write_str("does not answer"),
+            Progress::FullDisk => f.write_str("has a full disk"),
             Progress::NoLeader => f.write_str("has no leader"),
             _ if self.is_leader => f.write_str("leads"),
             Progress::Unknown => f.write_str("is not among the endpoints"),
