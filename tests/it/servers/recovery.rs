@@ -53,9 +53,12 @@ fn a_snapshot_takes_the_place_of_all_members(hosts: &Hosts) -> Result<()> {
 
 fn a_server_without_its_data_comes_back(hosts: &Hosts) -> Result<()> {
     let (a2, token) = (hosts.host("a2")?, hosts.host("a1")?.run("causeway token --server")?);
-    a2.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
-    a2.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
-    has_voters(a2, &["a1", "a2", "a3"])
+    refuses(a2, &format!("causeway join --server --address 192.0.2.1 192.168.50.31 {token}"), "nothing is changed")?;
+    for damage in ["rm -r /var/lib/causeway-store", "truncate -s 100 /var/lib/causeway-store/checkpoints/*"] {
+        a2.run(&format!("systemctl stop causeway-store; {damage}; causeway join --server 192.168.50.31 {token}"))?;
+        has_voters(a2, &["a1", "a2", "a3"])?;
+    }
+    Ok(())
 }
 
 /// Regression: neither the empty disk nor the snapshot told which store was replaced, and the two others went on with it.

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
 use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, Started, Token};
+use kvstore_server::RecoverError;
 use model::NodeName;
 
 use super::host::{self, Host};
@@ -91,7 +92,9 @@ fn is_own_token(args: &Args, layout: &Layout) -> Result<bool> {
 
 async fn rejoin(args: &Args, layout: &Layout, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
     let data = super::downgrade::data_dir(layout)?;
-    let has_member = kvstore_server::has_member(&data)?;
+    let is_damaged =
+        |error| matches!(error, RecoverError::Disk(_) | RecoverError::Checkpoint { .. } | RecoverError::Raft(_));
+    let has_member = kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(is_damaged);
     let has_rejoined = bootstrap::rejoin(layout, &args.first_host, (node, address), (&data, has_member)).await?;
     if has_rejoined {
         eprintln!(

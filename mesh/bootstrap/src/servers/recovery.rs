@@ -5,7 +5,7 @@ use std::fs;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result, bail};
+use anyhow::{Context, Result, bail, ensure};
 use etcd_client::{Member, ResponseHeader};
 use kvstore::EtcdConfig;
 use model::NodeName;
@@ -123,6 +123,12 @@ pub async fn rejoin(
     if has_member && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
         return Ok(false);
     }
+    let (lost, options) = (lost_address(layout)?, files::read(&layout.store())?.unwrap_or_default());
+    let is_here = Netlink::open()?.addresses(None)?.iter().any(|(_, net)| net.addr() == IpAddr::V4(address));
+    ensure!(
+        is_here && (lost.is_some() || options.contains(&url)),
+        "nothing is changed: this server's member does not listen at {address}: check --address"
+    );
     let cluster_id = list.header().map(ResponseHeader::cluster_id);
     let works_apart = |it: &Answering| it.is_own && it.has_leader && Some(it.cluster_id) != cluster_id;
     if ask_members(layout).await?.iter().any(works_apart) {
@@ -138,7 +144,7 @@ pub async fn rejoin(
     }
     tokio::task::block_in_place(|| crate::disable("causeway-store"))?;
     set_data_aside(data)?;
-    if let Some(old) = lost_address(layout)? {
+    if let Some(old) = lost {
         move_store(&mut Writer::new(layout), layout, node, Move { old, new: address })?;
     }
     let members =
