@@ -124,7 +124,7 @@ impl Server {
         let dialer = Dialer::new(config.replication.tls.as_ref()).map_err(StartError::PeerClient)?;
         let (options, force_new_cluster) = (peers::options(&config), config.replication.force_new_cluster);
         let election = options.election();
-        let check = |state: &State| former_members::refuse_while_led(&dialer, state);
+        let check = |state: &State| former_members::refuse_while_working(&dialer, state);
         let setup = Setup {
             wal,
             limits,

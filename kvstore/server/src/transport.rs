@@ -35,7 +35,7 @@ use crate::{
 use frames::{Hello, Purpose, Replaced};
 use link::Link;
 
-pub(crate) use dial::{Dialer, ask_for_leader, ask_for_members};
+pub(crate) use dial::{Dialer, View, ask_for_members, ask_for_view};
 
 /// A connection, or a write on one, that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(5);

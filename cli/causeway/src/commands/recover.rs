@@ -5,6 +5,7 @@
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
@@ -14,6 +15,8 @@ use kvstore_server::snapshot::{self, Restore};
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
+/// Time in which members that can elect a leader have done so.
+const ELECTION: Duration = Duration::from_secs(4);
 
 /// Bring the store back on this server, after most servers are lost or from a snapshot
 ///
@@ -88,13 +91,17 @@ impl Recovery {
             "{} has no data to go on from: run the command on another server, or give --snapshot",
             data.display()
         );
-        let members = bootstrap::ask_members(layout).await?;
+        let mut members = bootstrap::ask_members(layout).await?;
+        if members.iter().filter(|member| !member.is_own && !member.has_leader).count() > 1 {
+            tokio::time::sleep(ELECTION).await;
+            members = bootstrap::ask_members(layout).await?;
+        }
         let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
         // A member that runs has the lock, and has answered.
         let kept = saved.or(own).or_else(|| kvstore_server::inspect(&data).ok().map(|stored| stored.revision));
         if let Some(objection) = objection(&members, kept.filter(|_| saved.is_none())).filter(|_| !force) {
             bail!(
-                "nothing is changed: {objection}. `causeway recover --force` goes on all the same, and stops the other members"
+                "nothing is changed: {objection}. `causeway recover --force` goes on all the same; members that still count this one then stop"
             );
         }
         eprintln!("{}", losses(&members, kept));

@@ -73,10 +73,10 @@ pub enum RecoverError {
     #[error("--force-new-cluster needs the data of a member, and this directory has none: choose another member")]
     NothingToKeep,
     #[error(
-        "--force-new-cluster is refused, and nothing is changed: the member at {url} has a leader, so the cluster works \
+        "--force-new-cluster is refused, and nothing is changed: member {member:x} has a leader or a majority, so the cluster works \
          without this one. Start it without that flag, or stop the other members first to give up their writes"
     )]
-    StillLed { url: String },
+    StillWorks { member: u64 },
     #[error("the other members cannot be asked")]
     Ask(#[source] std::io::Error),
 }

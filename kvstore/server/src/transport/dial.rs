@@ -29,8 +29,10 @@ struct Files {
     server_name: Option<String>,
 }
 
-/// A cluster that works.
-pub(crate) struct Led {
+/// How another member sees its cluster.
+pub(crate) struct View {
+    pub(crate) cluster: u64,
+    /// 0 for none.
     pub(crate) leader: u64,
     pub(crate) members: Vec<Member>,
 }
@@ -41,11 +43,9 @@ pub(crate) async fn ask_for_members(dialer: &Dialer, url: &str) -> io::Result<(u
     Ok((welcome.cluster, welcome.members))
 }
 
-/// The leader that the member at this URL has in this cluster.
-pub(crate) async fn ask_for_leader(dialer: &Dialer, url: &str, cluster: u64) -> io::Result<Option<Led>> {
-    let (_, welcome) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
-    let led = Led { leader: welcome.leader, members: welcome.members };
-    Ok((welcome.cluster == cluster && led.leader != 0).then_some(led))
+pub(crate) async fn ask_for_view(dialer: &Dialer, url: &str) -> io::Result<View> {
+    let (_, Welcome { cluster, leader, members, .. }) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
+    Ok(View { cluster, leader, members })
 }
 
 // === impl Dialer ===

@@ -120,8 +120,9 @@ async fn a_member_is_forced_beside_a_working_cluster_only_once_it_is_removed() {
     let mut cluster = Cluster::found(3, |_, _| {});
     cluster.client(2).await.put("k", "1", None).await.unwrap();
     let (id, mut majority) = (cluster.id(2).await, cluster.client(0).await);
+    majority.move_leader(id).await.unwrap();
+    // The others have not elected a leader yet.
     cluster.kill(2);
-    eventually("two go on", async || majority.put("k", "1", None).await.ok()).await;
     cluster.configs[2].replication.force_new_cluster = true;
     let said = chain(&cluster.start(2).unwrap_err());
     assert!(said.contains("nothing is changed") && said.contains("has a leader"), "{said}");
