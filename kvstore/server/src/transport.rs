@@ -45,7 +45,7 @@ const WARN_EVERY: Duration = Duration::from_secs(30);
 /// What the core has for other members.
 pub(crate) enum ToPeers {
     Messages(Vec<Envelope>),
-    Snapshot(Transfer),
+    Snapshot(Box<Transfer>),
     Members(Vec<Member>),
 }
 
@@ -171,7 +171,7 @@ async fn route(network: &Arc<Network>, mut outgoing: mpsc::UnboundedReceiver<ToP
                 }
             }
             ToPeers::Snapshot(transfer) => {
-                network.tasks.spawn_finite("snapshot to a member", snapshots::send(network.clone(), transfer));
+                network.tasks.spawn_finite("snapshot to a member", snapshots::send(network.clone(), *transfer));
             }
             ToPeers::Members(members) => {
                 network.members.lock().clone_from(&members);

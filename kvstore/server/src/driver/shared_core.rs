@@ -236,7 +236,9 @@ impl LockedCore {
         let list = self.core.counts().member_lists;
         let members = (known_list.replace(list) != Some(list)).then(|| ToPeers::Members(self.core.members()));
         let messages = (!messages.is_empty()).then_some(ToPeers::Messages(messages));
-        for next in members.into_iter().chain(messages).chain(transfers.into_iter().map(ToPeers::Snapshot)) {
+        for next in
+            members.into_iter().chain(messages).chain(transfers.into_iter().map(Box::new).map(ToPeers::Snapshot))
+        {
             // Fails only while the server stops.
             drop(peers.send(next));
         }
