@@ -18,7 +18,10 @@ impl Health {
         let connection = self.store.client.connection_status();
         let server = self.store.probed.lock().clone();
         let quorum = self.store.quorum.status();
-        let endpoints = self.store.endpoints.clone();
+        // A member that was learned may stand in for a configured one that is long gone.
+        let learned =
+            server.as_ref().and_then(|it| it.endpoint.clone()).filter(|it| !self.store.endpoints.contains(it));
+        let endpoints = learned.map_or_else(|| self.store.endpoints.clone(), |endpoint| vec![endpoint]);
         // With one endpoint, the agent's own connection is enough. A new one would add a line to the server's log.
         let connected = match endpoints.len() {
             0 | 1 => usize::from(connection.connected),

@@ -10,6 +10,7 @@ mod connector;
 mod convert;
 mod dial;
 mod handshake;
+mod known_store;
 mod low_memory_watch;
 mod member_states;
 mod members;
@@ -263,6 +264,7 @@ impl Backend for Etcd {
             };
             Ok(ServerStatus {
                 header: self.cluster.check(answer.header()).map_err(failed)?,
+                endpoint: self.services.connector().in_use(),
                 version: answer.version().to_owned(),
                 has_leader: answer.leader() != 0,
                 db_size: answer.db_size(),

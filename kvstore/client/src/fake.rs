@@ -351,7 +351,13 @@ impl Backend for Fake {
     fn status(&self) -> Pending<'_, ServerStatus> {
         Box::pin(async move {
             self.request(Operation::Status, b"store", |state| {
-                Ok(ServerStatus { header: state.header(), version: "fake".into(), has_leader: true, db_size: 0 })
+                Ok(ServerStatus {
+                    header: state.header(),
+                    endpoint: None,
+                    version: "fake".into(),
+                    has_leader: true,
+                    db_size: 0,
+                })
             })
             .await
         })

@@ -140,6 +140,8 @@ pub struct LeaseGrant {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ServerStatus {
     pub header: Header,
+    /// The one that has answered. It may have been learned from the list of members.
+    pub endpoint: Option<String>,
     pub version: String,
     pub has_leader: bool,
     pub db_size: i64,

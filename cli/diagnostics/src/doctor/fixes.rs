@@ -47,8 +47,16 @@ impl Platform {
         }
     }
 
-    pub(super) fn store_member(&self) -> String {
+    pub(super) fn store_member(&self, problem: &str) -> String {
         match self {
+            _ if problem.ends_with("a full disk") => {
+                "df -h /var/lib/causeway-store    # on that machine; make room, and the member returns by itself".to_owned()
+            }
+            Self::Host if problem.ends_with("another store") => {
+                "causeway join ADDRESS TOKEN --server    # on the servers of the store that you give up, after `systemctl stop \
+                 causeway-store` there"
+                    .to_owned()
+            }
             Self::Host => {
                 "systemctl restart causeway-store    # on that server; if it is lost for good, run `causeway kvstore \
                            member remove NAME` on another, and add a server"

@@ -20,7 +20,7 @@ pub(super) fn own(cluster: &str, report: &Report, heartbeat_age: Option<f64>, pl
     };
     let mut found = findings(cluster, report.cause().or_else(late), Some(report), |layer| platform.own_store(layer));
     for finding in found.iter_mut().filter(|finding| finding.message.starts_with(MEMBERS)) {
-        finding.fix = platform.store_member();
+        finding.fix = platform.store_member(&finding.message);
     }
     found
 }

@@ -26,6 +26,7 @@ use tower_service::Service;
 
 use super::{
     dial::{Attempt, dial, first},
+    known_store::Choice,
     members::Members,
     stream::Stream,
 };
@@ -89,8 +90,12 @@ impl Connector {
     }
 
     /// Takes the client URLs of the members. The configured endpoints stay, whatever the list says.
-    pub(super) fn learn<'a>(&self, urls: impl Iterator<Item = &'a String>) {
-        self.0.members.lock().learn(urls.map(String::as_str));
+    pub(super) fn learn<'a>(&self, store_id: u64, urls: impl Iterator<Item = &'a String>) {
+        self.0.members.lock().learn(store_id, urls.map(String::as_str));
+    }
+
+    pub(super) fn in_use(&self) -> Option<String> {
+        self.0.members.lock().in_use()
     }
 
     pub(super) fn is_tls(&self) -> bool {
@@ -128,7 +133,14 @@ impl Connector {
         if self.0.config.current_ips().map_err(io::Error::other)?.is_some() {
             self.0.members.lock().configure(&self.0.config);
         }
-        let endpoints = self.0.members.lock().to_try();
+        let (endpoints, known) = {
+            let members = self.0.members.lock();
+            (members.to_try(), members.known_store())
+        };
+        let Choice { usable: endpoints, refused } = match known {
+            Some(known) => known.choose(&self.0.config, endpoints).await,
+            None => Choice { usable: endpoints, ..Choice::default() },
+        };
         let attempt = |(name, address): (String, Address)| -> Attempt<(String, Address), _> {
             let inner = Arc::clone(&self.0);
             Box::pin(async move {
@@ -138,8 +150,9 @@ impl Connector {
             })
         };
         let (address, stream) = first(endpoints, attempt).await.map_err(|failed| {
-            let each: Vec<String> = failed.iter().map(|((name, _), error)| format!("{name}: {error}")).collect();
-            io::Error::other(each.join("; "))
+            let failed = failed.iter().map(|((name, _), error)| format!("{name}: {error}"));
+            let refused = refused.iter().map(|name| format!("{name}: it has the store from before a recovery"));
+            io::Error::other(Vec::from_iter(failed.chain(refused)).join("; "))
         })?;
         self.0.members.lock().connected(address);
         Ok(stream)

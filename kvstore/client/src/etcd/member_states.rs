@@ -2,10 +2,11 @@
 
 use std::time::Duration;
 
+use etcd_client::ResponseHeader;
 use futures_util::future::{join_all, select_ok};
 use tokio::time::timeout;
 
-use super::client;
+use super::{client, known_endpoints};
 use crate::{Address, EtcdConfig, HostAlias};
 
 /// Among the errors in the status of a member of our store.
@@ -29,22 +30,25 @@ pub enum Progress {
     /// It takes writes only until its log is full too.
     FullDisk,
     Silent,
+    /// It answers at an endpoint of this store, but belongs to another one. It has the name of that endpoint.
+    OtherStore,
     /// It has not answered, but the configuration does not have an address for each member.
     Unknown,
 }
 
-/// The members by name; none if the store does not list them within `limit`, or has only one.
+/// The members by name; none if the store does not list them within `limit`, or has only one and no other store answers at its endpoints.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
     // The member that a client would choose may take connections and answer nothing.
     let mut sources = vec![config.clone()];
-    let known = Some(super::known_endpoints(config)).filter(|urls| urls.len() > 1).unwrap_or_default();
+    let known = Some(known_endpoints(config)).filter(|urls| urls.len() > 1).unwrap_or_default();
     sources.extend(known.iter().flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))));
     let listings = sources
         .iter()
         .map(|source| Box::pin(async move { client(source).await.map_err(drop)?.member_list().await.map_err(drop) }));
     let Ok(Ok((list, _))) = timeout(limit, select_ok(listings)).await else { return Vec::new() };
     let members = list.members();
-    if members.len() < 2 {
+    let addresses = |url: &String| config.addresses(url).len();
+    if members.len() < 2 && known_endpoints(config).iter().map(addresses).sum::<usize>() < 2 {
         return Vec::new();
     }
     let learned = members.iter().flat_map(etcd_client::Member::client_urls);
@@ -54,7 +58,15 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         urls.flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))).collect();
     let ask =
         async |place| timeout(limit, async { client(place).await.ok()?.status().await.ok() }).await.ok().flatten();
-    let answers: Vec<_> = join_all(places.iter().map(ask)).await.into_iter().flatten().collect();
+    let answers = places.iter().zip(join_all(places.iter().map(ask)).await);
+    let store_of = |header: Option<&ResponseHeader>| header.map(ResponseHeader::cluster_id);
+    let (answers, strangers): (Vec<_>, Vec<_>) = answers
+        .filter_map(|(place, status)| Some((place, status?)))
+        .partition(|(_, status)| store_of(status.header()) == store_of(list.header()));
+    if members.len() < 2 && strangers.is_empty() {
+        return Vec::new();
+    }
+    let answers: Vec<_> = answers.into_iter().map(|(_, status)| status).collect();
     let furthest = answers.iter().map(etcd_client::StatusResponse::raft_applied_index).max().unwrap_or_default();
     let leader = answers.iter().max_by_key(|status| status.raft_term()).map(etcd_client::StatusResponse::leader);
     let state = |member: &etcd_client::Member| MemberState {
@@ -69,13 +81,18 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
             None => Progress::Unknown,
         },
     };
-    let mut states: Vec<_> = members.iter().map(state).collect();
+    let stranger = |(place, _): &(&EtcdConfig, _)| {
+        let alias = place.cilium_host_aliases.iter().flat_map(|alias| &alias.ips).next();
+        let name = alias.map_or_else(|| place.endpoints.concat(), ToString::to_string);
+        MemberState { name, is_learner: false, is_leader: false, progress: Progress::OtherStore }
+    };
+    let mut states: Vec<_> = members.iter().map(state).chain(strangers.iter().map(stranger)).collect();
     states.sort_by(|a, b| a.name.cmp(&b.name));
     states
 }
 
 /// The configuration for one address of an endpoint.
-fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> EtcdConfig {
+pub(super) fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> EtcdConfig {
     let alias = match address {
         Address::Tcp { authority, host } if host.parse::<std::net::IpAddr>().is_err() => {
             authority.parse().ok().map(|it: std::net::SocketAddr| HostAlias { hostname: host, ips: vec![it.ip()] })
@@ -101,6 +118,7 @@ impl std::fmt::Display for MemberState {
         write!(f, "{}{} ", self.name, if self.is_learner { " (learner)" } else { "" })?;
         match self.progress {
             Progress::Silent => f.write_str("does not answer"),
+            Progress::OtherStore => f.write_str("belongs to another store"),
             Progress::FullDisk => f.write_str("has a full disk"),
             Progress::NoLeader => f.write_str("has no leader"),
             _ if self.is_leader => f.write_str("leads"),

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use rand::seq::SliceRandom;
 
+use super::known_store::KnownStore;
 use crate::{
     EtcdConfig,
     config::{Address, check_endpoint},
@@ -12,12 +13,19 @@ use crate::{
 /// More members than any etcd has.
 const MAX_LEARNED: usize = 16;
 
+/// Stores that a client remembers having left.
+const MAX_FORMER: usize = 8;
+/// How the line with the IDs begins. Earlier releases skip it.
+const IDS: &str = "# store IDs:";
+
 pub(super) type Endpoint = (String, Address);
 
 pub(super) struct Members {
     configured: Vec<Endpoint>,
     /// Sorted.
     urls: Vec<String>,
+    /// That of the store with these members, after those of the stores that it has replaced.
+    store_ids: Vec<u64>,
     /// In the order in which they are asked. Configured ones that are no members any more come last.
     order: Vec<Endpoint>,
     /// The one that took the last connection.
@@ -27,14 +35,22 @@ pub(super) struct Members {
     file: Option<(PathBuf, String)>,
 }
 
+/// What the file says.
+#[derive(Default)]
+struct Saved {
+    urls: Vec<String>,
+    store_ids: Vec<u64>,
+}
+
 impl Members {
     pub(super) fn new(config: &EtcdConfig, is_tls: bool) -> Self {
         let file = members_file(config);
         let scheme = if is_tls { "https://" } else { "http://" };
         let (configured, order, urls) = Default::default();
-        let mut members = Self { configured, order, urls, last: None, scheme, file };
+        let saved = saved(config);
+        let mut members = Self { configured, order, urls, store_ids: saved.store_ids, last: None, scheme, file };
         members.configure(config);
-        members.urls = members.usable(saved(config).iter().map(String::as_str));
+        members.urls = members.usable(saved.urls.iter().map(String::as_str));
         members.arrange();
         members
     }
@@ -70,28 +86,41 @@ impl Members {
         self.last = Some(address);
     }
 
-    /// Takes the client URLs of the members.
-    pub(super) fn learn<'a>(&mut self, urls: impl Iterator<Item = &'a str>) {
-        if self.set(urls)
-            && let Some((path, head)) = &self.file
-            && let Err(error) =
-                atomic_file::write_without_sync(path, format!("{head}\n{}\n", self.urls.join("\n")), 0o644)
-        {
+    /// The endpoint that took the last connection.
+    pub(super) fn in_use(&self) -> Option<String> {
+        self.order.iter().find(|(_, address)| Some(address) == self.last.as_ref()).map(|(name, _)| name.clone())
+    }
+
+    /// `None` for a store that has never had several members.
+    pub(super) fn known_store(&self) -> Option<KnownStore> {
+        let (id, former) = self.store_ids.split_last()?;
+        Some(KnownStore { id: *id, former: former.to_vec(), urls: self.urls.clone() })
+    }
+
+    /// Takes the ID of the store, and the client URLs of its members.
+    pub(super) fn learn<'a>(&mut self, store_id: u64, urls: impl Iterator<Item = &'a str>) {
+        let urls = self.usable(urls);
+        let is_known = urls == self.urls && self.store_ids.last() == Some(&store_id);
+        // A single member's URL adds nothing, and behind a proxy it may be of no use.
+        if is_known || (urls.len() < 2 && self.urls.is_empty()) {
+            return;
+        }
+        self.urls = urls;
+        self.store_ids.retain(|id| *id != store_id);
+        self.store_ids.drain(..self.store_ids.len().saturating_sub(MAX_FORMER));
+        self.store_ids.push(store_id);
+        self.arrange();
+        self.save();
+    }
+
+    fn save(&self) {
+        let Some((path, head)) = &self.file else { return };
+        let ids: Vec<String> = self.store_ids.iter().map(|id| format!("{id:x}")).collect();
+        let text = format!("{head}\n{IDS} {}\n{}\n", ids.join(" "), self.urls.join("\n"));
+        if let Err(error) = atomic_file::write_without_sync(path, text, 0o644) {
             // Only root's processes can.
             tracing::debug!(%error, file = %path.display(), "cannot save the members of the store");
         }
-    }
-
-    /// Returns whether they have changed.
-    fn set<'a>(&mut self, urls: impl Iterator<Item = &'a str>) -> bool {
-        let urls = self.usable(urls);
-        // A single member's URL adds nothing, and behind a proxy it may be of no use.
-        if urls == self.urls || (urls.len() < 2 && self.urls.is_empty()) {
-            return false;
-        }
-        self.urls = urls;
-        self.arrange();
-        true
     }
 
     fn usable<'a>(&self, urls: impl Iterator<Item = &'a str>) -> Vec<String> {
@@ -111,7 +140,7 @@ impl Members {
 
 /// The members that an earlier process has learned, or else the configured endpoints. These may be long gone.
 pub fn known_endpoints(config: &EtcdConfig) -> Vec<String> {
-    let saved = saved(config);
+    let saved = saved(config).urls;
     if saved.is_empty() { config.endpoints.clone() } else { saved }
 }
 
@@ -120,14 +149,16 @@ fn members_file(config: &EtcdConfig) -> Option<(PathBuf, String)> {
     Some((path, format!("# members of {}", config.endpoints.join(","))))
 }
 
-/// The URLs in the file, if they were learned with this configuration or include one of its endpoints.
-fn saved(config: &EtcdConfig) -> Vec<String> {
-    let Some((path, head)) = members_file(config) else { return Vec::new() };
+/// Nothing, unless the URLs were learned with this configuration or include one of its endpoints.
+fn saved(config: &EtcdConfig) -> Saved {
+    let Some((path, head)) = members_file(config) else { return Saved::default() };
     let text = std::fs::read_to_string(path).unwrap_or_default();
     let urls = text.lines().skip(1).filter(|url| check_endpoint(url).is_ok()).take(MAX_LEARNED);
     let urls: Vec<String> = urls.map(str::to_owned).collect();
     let is_of_store = text.lines().next() == Some(&head) || config.endpoints.iter().any(|url| urls.contains(url));
-    if is_of_store { urls } else { Vec::new() }
+    let ids = text.lines().find_map(|line| line.strip_prefix(IDS)).unwrap_or_default().split_whitespace();
+    let store_ids = ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).take(MAX_FORMER + 1).collect();
+    if is_of_store { Saved { urls, store_ids } } else { Saved::default() }
 }
 
 #[cfg(test)]
@@ -143,7 +174,7 @@ mod tests {
                 false,
             )
         };
-        members("http://a:1").learn(["http://b:1", "http://c:1", "https://d:1", "http://no port"].into_iter());
+        members("http://a:1").learn(7, ["http://b:1", "http://c:1", "https://d:1", "http://no port"].into_iter());
         let mut next = members("http://a:1");
         let names = |members: &Members| members.to_try().into_iter().map(|(name, _)| name).collect::<Vec<_>>();
         assert_eq!((names(&next).len(), names(&next)[2].as_str()), (3, "http://a:1"));
@@ -151,7 +182,9 @@ mod tests {
         assert_eq!(names(&next)[2], "http://b:1");
         assert_eq!(names(&members("http://a:11")), ["http://a:11"]);
         assert_eq!(names(&members("http://c:1")).len(), 2, "a new server is given its own member");
-        next.learn(["http://c:1"].into_iter());
+        next.learn(8, ["http://c:1"].into_iter());
         assert_eq!(names(&members("http://a:1")), ["http://c:1", "http://a:1"], "the survivor of a recovery counts");
+        assert_eq!(members("http://a:1").known_store().map(|it| (it.id, it.former)), Some((8, vec![7])));
+        assert!(members("http://a:11").known_store().is_none());
     }
 }

@@ -83,7 +83,10 @@ impl Services {
         }
         match parts.cluster.clone().member_list().await {
             // Learners too: they may be voters before the next list, and one of etcd that refuses a request is left at once.
-            Ok(list) => self.connector.learn(list.members().iter().flat_map(etcd_client::Member::client_urls)),
+            Ok(list) => {
+                let store_id = list.header().map_or(0, etcd_client::ResponseHeader::cluster_id);
+                self.connector.learn(store_id, list.members().iter().flat_map(etcd_client::Member::client_urls));
+            }
             Err(error) => tracing::debug!(%error, "cannot read the members of the store"),
         }
     }
