@@ -123,12 +123,15 @@ impl Accounts {
         );
     }
 
-    /// Promotes the learners of further servers. Never returns.
-    pub(crate) async fn keep_promoting(&self) {
+    /// Promotes the learners of further servers, and renews the certificates of this one's member. Never returns.
+    pub(crate) async fn keep_members(&self) {
         if own_etcd::is_used(&self.pki) {
             return std::future::pending().await;
         }
-        crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()).await;
+        tokio::join!(
+            crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()),
+            crate::servers::keep_renewing(self.pki.clone()),
+        );
     }
 
     /// Keeps the users synchronised. Never returns.

@@ -116,7 +116,7 @@ pub async fn run(args: Args, ask_agent: AskAgent) -> Result<ExitCode> {
 async fn keep_users_in_sync(server: Arc<Server>) {
     match &server.accounts {
         Some(accounts) => {
-            tokio::join!(accounts.keep_in_sync(), accounts.keep_promoting());
+            tokio::join!(accounts.keep_in_sync(), accounts.keep_members());
         }
         None => {
             tracing::warn!("the cluster was created without users in its store: every host has full access to it");

@@ -3,12 +3,13 @@
 //! ```text
 //!   a server:   token --server ──> an authority for members, a second secret, peer options in store.yaml
 //!   other host: join --server  ──> all keys, for that secret ──> its own certificates ──> a learner of the store
-//!   every join server:  promotes learners, and keeps secrets and the list of hosts equal on all servers
+//!   every join server:  promotes learners, renews its member's certificates, and keeps secrets and the list of hosts equal on all servers
 //! ```
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
 mod promotion;
 mod recovery;
+mod renewal;
 mod shared_files;
 
 use std::collections::BTreeMap;
@@ -33,6 +34,7 @@ use crate::{Layout, Token, config_files, files, membership, options_of, token};
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub use recovery::{Answering, ask_members, rejoin, set_data_aside, store_ids};
+pub(crate) use renewal::keep_renewing;
 pub(crate) use shared_files::share;
 
 const PEER_PORT: u16 = 2380;

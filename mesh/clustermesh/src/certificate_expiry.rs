@@ -18,6 +18,9 @@ const DAY: Duration = Duration::from_secs(86_400);
 /// The time between two looks at the files.
 const LOOK: Duration = Duration::from_secs(20);
 
+/// On a server of plain hosts, these lie beside the client's certificate. The store has no alarms that `status` would show.
+const OF_MEMBER: [&str; 3] = ["member.crt", "member-client.crt", "members-ca.crt"];
+
 /// Where the certificates of a process are.
 #[derive(Debug, Clone, Default)]
 pub struct CertificateFiles {
@@ -39,7 +42,9 @@ pub fn expiry_warning(not_after: SystemTime, now: SystemTime) -> Option<&'static
 impl CertificateFiles {
     /// Those for the cluster's own store.
     pub fn of_store(store: &kvstore::Options) -> Self {
-        Self { files: store.etcd_config().map(Self::of_client).unwrap_or_default(), remotes: None }
+        let mut files = store.etcd_config().map(Self::of_client).unwrap_or_default();
+        files.extend(files.first().map(|file| OF_MEMBER.map(|name| file.with_file_name(name))).into_iter().flatten());
+        Self { files, remotes: None }
     }
 
     /// The files that a client configuration names.
@@ -134,6 +139,21 @@ mod tests {
     use prometheus::core::Collector;
 
     use super::*;
+
+    #[test]
+    fn the_certificate_of_a_server_s_member_is_watched() {
+        let folder = tempfile::tempdir().unwrap();
+        let (client, member) = (folder.path().join("client.yaml"), folder.path().join("member.crt"));
+        let ca = folder.path().join("ca.crt");
+        let authority = Authority::create("a").unwrap().0;
+        std::fs::write(&ca, authority.certificate()).unwrap();
+        std::fs::write(&client, format!("endpoints: [https://192.0.2.1:1]\ntrusted-ca-file: {}", ca.display()))
+            .unwrap();
+        std::fs::write(&member, authority.issue("a1", &[], Purpose::Server).unwrap().certificate).unwrap();
+        let options = kvstore::Options::parse(&format!("etcd.config={}", client.display())).unwrap();
+        let found = CertificateFiles::of_store(&options).read(runtime::wall());
+        assert_eq!(Vec::from_iter(found.iter().map(|(file, _)| PathBuf::from(file))), [ca, member]);
+    }
 
     #[test]
     fn the_alarm_for_a_remote_cluster_s_certificate_grows_and_ends_with_its_file() {

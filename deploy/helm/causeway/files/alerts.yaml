@@ -56,6 +56,9 @@ groups:
   - alert: CausewayStoreCertificateExpires
     expr: causeway_store_tls_certificate_expires_timestamp_seconds > 0 and causeway_store_tls_certificate_expires_timestamp_seconds - time() < 14 * 86400
     annotations: {summary: "The certificate of the store {{ $labels.instance }} expires within 14 days"}
+  - alert: CausewayStorePeerCertificateExpires
+    expr: causeway_store_peer_certificate_expires_timestamp_seconds > 0 and causeway_store_peer_certificate_expires_timestamp_seconds - time() < 14 * 86400
+    annotations: {summary: "The certificate that the store {{ $labels.instance }} shows to other members expires within 14 days"}
   - alert: CausewayStoreCertificateRefused
     expr: causeway_store_tls_files_refused == 1
     for: 5m

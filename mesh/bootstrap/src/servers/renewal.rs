@@ -1,0 +1,71 @@
+//! Renews the certificates of this server's member. The store uses changed files for its next connection.
+
+use std::path::{Path, PathBuf};
+use std::time::{Duration, SystemTime};
+
+use anyhow::Result;
+use certificates::Details;
+
+use super::{MEMBERS_CA, authority};
+use crate::first_host::Writer;
+use crate::{Layout, files};
+
+const PAIRS: [&str; 2] = ["member", "member-client"];
+const EVERY: Duration = Duration::from_secs(20);
+
+/// Never returns.
+pub(crate) async fn keep_renewing(pki: PathBuf) {
+    let mut said = None;
+    loop {
+        let problem = renew(&pki, runtime::wall()).err().map(|error| format!("{error:#}"));
+        if let Some(problem) = problem.as_ref().filter(|_| problem != said) {
+            tracing::warn!("cannot renew the certificates of this server's member: {problem}");
+        }
+        said = problem;
+        tokio::time::sleep(EVERY).await;
+    }
+}
+
+fn renew(pki: &Path, now: SystemTime) -> Result<()> {
+    let layout = Layout { config: pki.parent().unwrap_or(pki).to_owned(), ..Layout::default() };
+    for name in PAIRS {
+        let Some(text) = files::read(&layout.pair(name).0)? else { continue };
+        // One that was issued while the clock was ahead would not be valid for years.
+        if Details::first(&text).is_some_and(|details| details.is_due(now) || now < details.not_before) {
+            Writer::new(&layout).replace_pair(name, &authority(&layout, MEMBERS_CA)?.renew(&text)?)?;
+            tracing::info!(name, "renewed a certificate of this server's member");
+        }
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+mod tests {
+    use certificates::authority::Authority;
+
+    use super::*;
+
+    #[test]
+    fn they_are_renewed_after_half_their_time_and_after_a_wrong_clock() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout { config: folder.path().to_owned(), ..Layout::default() };
+        files::folder(&layout.pki()).unwrap();
+        renew(&layout.pki(), runtime::wall()).expect("a host without a member has nothing to renew");
+        let mut writer = Writer::new(&layout);
+        writer.replace_pair(MEMBERS_CA, &Authority::create("members of a").unwrap().1).unwrap();
+        super::super::issue_member(&mut writer, &layout, [192, 0, 2, 1].into(), &"a1".parse().unwrap()).unwrap();
+        let read = || PAIRS.map(|name| Details::first(&files::read(&layout.pair(name).0).unwrap().unwrap()).unwrap());
+        let (now, year) = (runtime::wall(), Duration::from_secs(365 * 86_400));
+        for (at, is_renewed) in [(now + 4 * year, false), (now + 6 * year, true), (now - year, true)] {
+            let before = read();
+            renew(&layout.pki(), at).unwrap();
+            for (old, new) in before.iter().zip(read()) {
+                assert_eq!(*old != new, is_renewed);
+                assert_eq!(
+                    (&old.common_name, &old.hosts, &old.purposes),
+                    (&new.common_name, &new.hosts, &new.purposes)
+                );
+            }
+        }
+    }
+}
