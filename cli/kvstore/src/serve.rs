@@ -16,7 +16,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result};
-use kvstore_server::{Backups, Config, Server, StartError, TlsSource};
+use kvstore_server::{BackupDir, Backups, Config, Server, StartError, TlsSource};
 
 use duration::duration;
 
@@ -151,7 +151,7 @@ fn config(args: Args) -> Result<Config> {
     let quota = if args.quota_backend_bytes == 0 { defaults.quota_backend_bytes } else { args.quota_backend_bytes };
     let (every, keep) = (args.backup_interval, args.backup_retention as usize);
     anyhow::ensure!(!every.is_zero(), "--backup-interval must be at least a second");
-    let backups = args.backup_dir.map(|dir| Backups { dir, every, keep });
+    let backups = args.backup_dir.map(|path| Backups { dir: BackupDir { path, keep }, every });
     let tls = args.tls.source(&args.listen_client_urls)?;
     let listen_metrics_urls = [args.listen_metrics_urls, args.listen_client_http_urls].concat();
     Ok(Config {

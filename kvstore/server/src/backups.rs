@@ -27,8 +27,14 @@ const OLD_PART: &str = "snapshot.part";
 /// Schedule of snapshots.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Backups {
-    pub dir: PathBuf,
+    pub dir: BackupDir,
     pub every: Duration,
+}
+
+/// A directory of snapshots.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct BackupDir {
+    pub path: PathBuf,
     /// Number of snapshots to keep; older ones are removed.
     pub keep: usize,
 }
@@ -45,14 +51,15 @@ impl Schedule {
     /// # Errors
     /// When the directory cannot be made, or the system has no more threads.
     pub(crate) fn start(backups: Backups, handle: Handle) -> std::io::Result<Self> {
-        backups.prepare()?;
+        let Backups { dir, every } = backups;
+        dir.prepare()?;
         let (stop, stopped) = mpsc::channel();
         let thread = std::thread::Builder::new().name("store-backups".to_owned()).spawn(move || {
-            while stopped.recv_timeout(backups.every) == Err(RecvTimeoutError::Timeout) {
-                match backups.take(&handle) {
+            while stopped.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
+                match dir.take(&handle) {
                     Ok(path) => tracing::info!(path = %path.display(), "a snapshot was saved"),
                     // The next attempt may succeed. Old snapshots are removed only after a new one was saved.
-                    Err(error) => tracing::error!(error, dir = %backups.dir.display(), "no snapshot could be saved"),
+                    Err(error) => tracing::error!(%error, dir = %dir.path.display(), "no snapshot could be saved"),
                 }
             }
         })?;
@@ -70,25 +77,28 @@ impl Drop for Schedule {
     }
 }
 
-// === impl Backups ===
+// === impl BackupDir ===
 
-impl Backups {
+impl BackupDir {
     /// Creates the directory, removes unfinished snapshots, and makes snapshots of earlier releases private.
-    fn prepare(&self) -> std::io::Result<()> {
-        if let Some(above) = self.dir.parent() {
+    ///
+    /// # Errors
+    /// When the directory cannot be made or changed.
+    pub fn prepare(&self) -> std::io::Result<()> {
+        if let Some(above) = self.path.parent() {
             fs::create_dir_all(above)?;
         }
-        if !self.dir.is_dir() {
-            fs::DirBuilder::new().mode(0o700).create(&self.dir)?;
+        if !self.path.is_dir() {
+            fs::DirBuilder::new().mode(0o700).create(&self.path)?;
         }
-        for entry in fs::read_dir(&self.dir)? {
+        for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let name = entry.file_name();
             if name.to_str().is_some_and(|name| name == OLD_PART || private_file::is_part(name)) {
                 fs::remove_file(entry.path())?;
             }
         }
-        for path in saved(&self.dir)? {
+        for path in saved(&self.path)? {
             match private_file::tighten(&path) {
                 Ok(true) => {
                     tracing::info!(path = %path.display(), "others could read this snapshot, and no longer can")
@@ -100,26 +110,41 @@ impl Backups {
         Ok(())
     }
 
-    fn take(&self, handle: &Handle) -> Result<PathBuf, String> {
-        let shown = |error: std::io::Error| format!("{}: {error}", self.dir.display());
+    /// A file for the next snapshot.
+    ///
+    /// # Errors
+    /// When the directory cannot be written to.
+    pub fn begin(&self) -> std::io::Result<PrivateFile> {
+        PrivateFile::create_in(&self.path)
+    }
+
+    /// Verifies the snapshot, gives it its name, and removes the oldest ones.
+    ///
+    /// # Errors
+    /// When the snapshot is not whole, or the disk fails.
+    pub fn finish(&self, file: PrivateFile) -> std::io::Result<PathBuf> {
+        let summary = snapshot::summary(file.path()).map_err(std::io::Error::other)?;
+        let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let path = self.path.join(format!("{PREFIX}{taken:014}-{}{SUFFIX}", summary.revision));
+        file.keep(&path)?;
+        self.prune(&path)?;
+        Ok(path)
+    }
+
+    fn take(&self, handle: &Handle) -> std::io::Result<PathBuf> {
         let (sender, mut parts) = tokio::sync::mpsc::channel(PARTS);
         handle.snapshot(sender);
-        let mut file = PrivateFile::create_in(&self.dir).map_err(shown)?;
+        let mut file = self.begin()?;
         while let Some(piece) = parts.blocking_recv() {
-            let (bytes, _) = piece.map_err(|failure| failure.to_string())?;
-            file.write_all(&bytes).map_err(shown)?;
+            let (bytes, _) = piece.map_err(|failure| std::io::Error::other(failure.to_string()))?;
+            file.write_all(&bytes)?;
         }
-        let summary = snapshot::summary(file.path()).map_err(|error| error.to_string())?;
-        let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let path = self.dir.join(format!("{PREFIX}{taken:014}-{}{SUFFIX}", summary.revision));
-        file.keep(&path).map_err(shown)?;
-        self.prune(&path).map_err(shown)?;
-        Ok(path)
+        self.finish(file)
     }
 
     /// File names begin with the time. Those with a later one than the `newest` are of another clock, and go first.
     fn prune(&self, newest: &Path) -> std::io::Result<()> {
-        let mut names = saved(&self.dir)?;
+        let mut names = saved(&self.path)?;
         names.sort_unstable();
         let up_to_newest = names.partition_point(|name| name.as_path() <= newest);
         names.rotate_left(up_to_newest);
@@ -150,11 +175,11 @@ mod tests {
     #[test]
     fn what_earlier_releases_left_open_is_closed() {
         let dir = tempfile::tempdir().unwrap();
-        let backups = Backups { dir: dir.path().join("a/b"), every: Duration::from_secs(1), keep: 1 };
+        let backups = BackupDir { path: dir.path().join("a/b"), keep: 1 };
         backups.prepare().unwrap();
         let mode = |path: &Path| fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        assert_eq!(mode(&backups.dir), 0o700);
-        let path = |name: &str| backups.dir.join(name);
+        assert_eq!(mode(&backups.path), 0o700);
+        let path = |name: &str| backups.path.join(name);
         for name in ["snapshot-00000000000001-5.db", "snapshot.part", ".causeway-12.part", "notes"] {
             fs::write(path(name), "").unwrap();
             fs::set_permissions(path(name), fs::Permissions::from_mode(0o644)).unwrap();
@@ -162,20 +187,20 @@ mod tests {
         backups.prepare().unwrap();
         assert_eq!(mode(&path("snapshot-00000000000001-5.db")), 0o600);
         assert_eq!(mode(&path("notes")), 0o644, "it is not ours");
-        assert_eq!(fs::read_dir(&backups.dir).unwrap().count(), 2);
+        assert_eq!(fs::read_dir(&backups.path).unwrap().count(), 2);
     }
 
     /// Regression: after the clock had been ahead, each new snapshot was removed at once.
     #[test]
     fn the_newest_is_kept_whatever_the_clock_once_said() {
         let dir = tempfile::tempdir().unwrap();
-        let backups = Backups { dir: dir.path().to_owned(), every: Duration::from_secs(1), keep: 2 };
-        let path = |time: u8| backups.dir.join(format!("snapshot-{time:014}-5.db"));
+        let backups = BackupDir { path: dir.path().to_owned(), keep: 2 };
+        let path = |time: u8| backups.path.join(format!("snapshot-{time:014}-5.db"));
         for (time, kept) in [(90, [90].as_slice()), (91, &[90, 91]), (10, &[10, 91]), (11, &[10, 11]), (12, &[11, 12])]
         {
             fs::write(path(time), "").unwrap();
             backups.prune(&path(time)).unwrap();
-            let mut found = saved(&backups.dir).unwrap();
+            let mut found = saved(&backups.path).unwrap();
             found.sort();
             assert_eq!(found, Vec::from_iter(kept.iter().map(|time| path(*time))));
         }

@@ -49,7 +49,7 @@ pub(crate) use handle::Handle;
 pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
-pub use recover::{RecoverError, StoredMember, force_new_cluster, has_member, inspect, is_retired};
+pub use recover::{RecoverError, StoredMember, force_new_cluster, has_member, inspect, is_retired, stored_member_id};
 pub(crate) use shared_core::SharedCore;
 
 /// Time between two tries whether a full disk has room again.

@@ -36,12 +36,14 @@ mod tokens;
 mod transport;
 mod version;
 
-pub use backups::Backups;
+pub use backups::{BackupDir, Backups};
 pub use config::{Config, PeerTls, Replication, TlsSource, peer_address};
 pub use driver::{
     AutoCompaction, RecoverError, Stopped, StoredMember, force_new_cluster, has_member, inspect, is_retired,
+    stored_member_id,
 };
 pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;
+pub use transport::note_former_members;
 pub use version::ETCD_VERSION;

@@ -177,7 +177,9 @@ impl Server {
         let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
         let peer_urls = config.initial_advertise_peer_urls.clone();
         let names_members = config.replication.tls.as_ref().is_some_and(crate::PeerTls::names_members);
-        let options = transport::Options { identity, peer_urls, dialer, allowed_names, names_members, election };
+        let data_dir = config.data_dir.clone();
+        let options =
+            transport::Options { identity, peer_urls, dialer, allowed_names, names_members, election, data_dir };
         let transport = (!peer_listeners.is_empty())
             .then(|| Transport::start(options, peer_listeners, handle.clone(), driver.inbox()));
         let transport = transport.transpose().map_err(StartError::Thread)?;
@@ -198,7 +200,7 @@ impl Server {
         server.wait_for_leader()?;
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
-            let dir = backups.dir.clone();
+            let dir = backups.dir.path.clone();
             let begun = Schedule::start(backups, server.handle.clone());
             server.backups = Some(begun.map_err(|source| StartError::Backups { dir, source })?);
         }

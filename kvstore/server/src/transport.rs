@@ -8,6 +8,7 @@
 //! dropped, and the core repeats what matters. All of it runs on one thread.
 
 mod dial;
+mod former;
 mod frames;
 mod incoming;
 mod link;
@@ -17,6 +18,7 @@ mod snapshots;
 use std::{
     collections::HashMap,
     io,
+    path::PathBuf,
     sync::Arc,
     thread::JoinHandle,
     time::{Duration, Instant},
@@ -36,6 +38,7 @@ use frames::{Hello, Purpose, Replaced};
 use link::Link;
 
 pub(crate) use dial::{Dialer, View, ask_for_members, ask_for_view};
+pub use former::note_former_members;
 
 /// A connection, or a write on one, that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -58,6 +61,7 @@ pub(crate) struct Options {
     /// Whether the common name of a certificate must be the name of the member that it speaks for.
     pub(crate) names_members: bool,
     pub(crate) election: Duration,
+    pub(crate) data_dir: PathBuf,
 }
 
 /// The thread of the connections. Dropping it closes them.
@@ -110,6 +114,7 @@ impl Transport {
                 for listener in listeners {
                     network.tasks.spawn_finite("peer listener", incoming::accept(network.clone(), listener));
                 }
+                network.tasks.spawn_finite("former members", former::tell_all(network.clone()));
                 let stopping = network.tasks.stopping();
                 tokio::select! {
                     () = stopping.cancelled() => {}

@@ -33,7 +33,7 @@ use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
-pub use recovery::{Answering, ask_members, rejoin, set_data_aside, store_ids};
+pub use recovery::{Answering, ask_members, other_peer_urls, rejoin, set_data_aside, store_ids};
 pub(crate) use renewal::keep_renewing;
 pub(crate) use shared_files::share;
 

@@ -46,6 +46,8 @@ pub(super) struct Recovery {
     snapshot: Option<PathBuf>,
     /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
+    /// The peer URLs of members that will not find the new store by themselves.
+    to_tell: Vec<String>,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -98,16 +100,25 @@ impl Recovery {
         }
         let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
         // A member that runs has the lock, and has answered.
-        let kept = saved.or(own).or_else(|| kvstore_server::inspect(&data).ok().map(|stored| stored.revision));
+        let stored = kvstore_server::inspect(&data).ok();
+        let kept = saved.or(own).or(stored.as_ref().map(|stored| stored.revision));
+        if let Some(host) = would_go_on(&members, options.node.as_str(), stored.is_some_and(|stored| stored.is_removed))
+        {
+            bail!(
+                "nothing is changed: this server is no member of the store on {host}, so that would go on as a second one. Run the \
+                 command there, or first run `systemctl disable --now causeway-store` on all servers of that store"
+            );
+        }
         if let Some(objection) = objection(&members, kept.filter(|_| saved.is_none())).filter(|_| !force) {
             bail!(
-                "nothing is changed: {objection}. `causeway recover --force` goes on all the same; members that still count this one then stop"
+                "nothing is changed: {objection}. `causeway recover --force` goes on all the same; the other members then stop"
             );
         }
         eprintln!("{}", losses(&members, kept));
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
-        Ok(Self { data, snapshot, cluster_ids })
+        let to_tell = if options.address.is_some() { bootstrap::other_peer_urls(layout)? } else { Vec::new() };
+        Ok(Self { data, snapshot, cluster_ids, to_tell })
     }
 
     /// Leaves the store stopped, unless it fails.
@@ -118,6 +129,10 @@ impl Recovery {
                 Some(file) => self.restore(file),
                 None => Ok(kvstore_server::force_new_cluster(&self.data)?),
             };
+            let done = done.and_then(|()| match &self.to_tell[..] {
+                [] => Ok(()),
+                urls => kvstore_server::note_former_members(&self.data, urls).context("note the former members"),
+            });
             if done.is_err() && kvstore_server::has_member(&self.data)? {
                 // The first error is the one to tell.
                 drop(bootstrap::enable(&[UNIT]));
@@ -156,6 +171,15 @@ impl Recovery {
     }
 }
 
+/// The host of a member that no longer listens to this server, and so cannot be told to stop.
+fn would_go_on<'a>(members: &'a [Answering], node: &str, is_removed: bool) -> Option<&'a str> {
+    let lacks_this_one = |member: &&Answering| match &member.members {
+        Some(names) => names.iter().all(|name| name != node),
+        None => is_removed,
+    };
+    members.iter().filter(|member| !member.is_own).find(lacks_this_one).map(|member| member.host.as_str())
+}
+
 /// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.
 fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String> {
     let others = || members.iter().filter(|member| !member.is_own);
@@ -191,7 +215,16 @@ mod tests {
     use super::*;
 
     fn member(host: &str, revision: i64, has_leader: bool) -> Answering {
-        Answering { host: host.to_owned(), is_own: host == "own", cluster_id: 7, revision, has_leader }
+        Answering { host: host.to_owned(), is_own: host == "own", cluster_id: 7, revision, has_leader, members: None }
+    }
+
+    #[test]
+    fn a_server_that_the_others_have_removed_cannot_replace_their_store() {
+        let listing =
+            |names: [&str; 2]| [Answering { members: Some(names.map(Into::into).into()), ..member("a2", 5, true) }];
+        assert_eq!(would_go_on(&listing(["a1", "a2"]), "a1", false), None);
+        assert_eq!(would_go_on(&listing(["a2", "a3"]), "a1", false), Some("a2"));
+        assert_eq!(would_go_on(&[member("a2", 5, false)], "a1", true), Some("a2"));
     }
 
     #[test]

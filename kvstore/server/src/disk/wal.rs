@@ -164,6 +164,11 @@ impl Wal {
         Ok(names.iter().any(|name| SegmentName::parse(name).is_some()))
     }
 
+    /// The owner of a log that is not open.
+    pub(crate) fn identity_in(files: &SharedFiles, dir: &Path) -> Result<Identity, DiskError> {
+        replay::identity(files, dir)
+    }
+
     /// Buffers entries (index, term, kind, data in pieces). An index that the log has already replaces it and all after
     /// it, as raft does. The caller syncs long before 4 GiB are buffered: its queue is bounded.
     pub(crate) fn append_entries<'a, D: AsRef<[&'a [u8]]>>(

@@ -129,8 +129,9 @@ impl Handle {
         self.shared_core.lock().core.leader()
     }
 
-    pub(crate) fn has_replaced(&self, cluster: u64) -> bool {
-        self.shared_core.lock().core.state().former_clusters.contains(&cluster)
+    /// The clusters whose place this one has taken.
+    pub(crate) fn former_clusters(&self) -> Vec<u64> {
+        self.shared_core.lock().core.state().former_clusters.clone()
     }
 
     pub(crate) fn replaced(&self, at: u64, cluster: u64) {

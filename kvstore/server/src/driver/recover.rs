@@ -160,6 +160,15 @@ pub fn has_member(data_dir: &Path) -> Result<bool, RecoverError> {
     DataDir::has_member(&(Arc::new(disk::RealFiles) as SharedFiles), data_dir).map_err(of_disk)
 }
 
+/// The ID of the member in a directory. Unlike [`inspect`], this takes no time.
+///
+/// # Errors
+/// When the directory has no log, or a damaged one.
+pub fn stored_member_id(data_dir: &Path) -> Result<u64, RecoverError> {
+    let identity = Wal::identity_in(&(Arc::new(disk::RealFiles) as SharedFiles), &data_dir.join("wal"));
+    Ok(identity.map_err(of_disk)?.member_id)
+}
+
 /// Whether a directory has the data of a member that must never run again.
 pub fn is_retired(data_dir: &Path) -> bool {
     data_dir.join(disk::RETIRED).exists()

@@ -45,6 +45,9 @@ pub(super) struct Hello {
     /// The sender's, for a receiver that was away when it was added.
     #[prost(string, repeated, tag = "6")]
     pub(super) peer_urls: Vec<String>,
+    /// The clusters whose place the sender's has taken.
+    #[prost(uint64, repeated, tag = "7")]
+    pub(super) replaces: Vec<u64>,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -77,8 +77,15 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
         purpose = identify(network, hello.from, &name).await.and(purpose);
     }
     let members = if purpose == Ok(Purpose::Members) { network.handle.members() } else { Vec::new() };
+    // The same members may say so in answer to a call. A removed one may not.
+    let is_sender = |member: &&Member| !network.options.names_members || *member.name == *name;
+    if hello.replaces.contains(&network.options.identity.cluster_id)
+        && let Some(sender) = members.iter().find(is_sender)
+    {
+        network.handle.replaced(sender.id, hello.cluster);
+    }
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
-    let (replaces, leader) = (network.handle.has_replaced(hello.cluster), network.handle.leader());
+    let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
     connection.send(&Welcome { refusal, cluster, members, replaces, leader }, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);

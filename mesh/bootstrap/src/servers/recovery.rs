@@ -37,6 +37,8 @@ pub struct Answering {
     pub revision: i64,
     /// Whether its store works.
     pub has_leader: bool,
+    /// The names of its store's members, if it tells them.
+    pub members: Option<Vec<String>>,
 }
 
 /// Asks each member that this server has heard of.
@@ -49,24 +51,45 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
         return Ok(Vec::new());
     }
     let root = root_config(layout)?;
-    let options = files::read(&layout.store())?.unwrap_or_default();
-    let first_members = options.lines().filter_map(|line| line.strip_prefix(INITIAL_CLUSTER));
-    let first_members = first_members.flat_map(|list| list.split(',')).map(str::to_owned);
-    let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(first_members);
-    let hosts: BTreeSet<String> = urls.map(|url| host_of(&url).to_owned()).collect();
     let own: Vec<IpAddr> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect();
     let mut asking = JoinSet::new();
-    for host in hosts {
+    for host in known_hosts(layout)? {
         let (config, is_own) = (only_at(&root, &host), host.parse().is_ok_and(|ip| own.contains(&ip)));
         asking.spawn(timeout(ASKING, async move {
-            let status = kvstore::etcd_client(&config).await.ok()?.status().await.ok()?;
+            let mut store = kvstore::etcd_client(&config).await.ok()?;
+            let status = store.status().await.ok()?;
+            let list = store.member_list().await.ok();
+            let members = list.map(|list| list.members().iter().map(|member| member.name().to_owned()).collect());
             let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
-            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0 })
+            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0, members })
         }));
     }
     let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
     answers.sort_by(|a, b| a.host.cmp(&b.host));
     Ok(answers)
+}
+
+/// The peer URLs of the other members that this server has heard of.
+///
+/// # Errors
+///
+/// When this host's files cannot be read.
+pub fn other_peer_urls(layout: &Layout) -> Result<Vec<String>> {
+    if !may_have_other_servers(layout) {
+        return Ok(Vec::new());
+    }
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    let own = options.lines().find(|line| line.starts_with("listen-peer-urls:")).unwrap_or_default();
+    let urls = known_hosts(layout)?.into_iter().filter_map(|host| host.parse().ok()).map(peer_url);
+    Ok(urls.filter(|url| !own.contains(url)).collect())
+}
+
+fn known_hosts(layout: &Layout) -> Result<BTreeSet<String>> {
+    let (root, options) = (root_config(layout)?, files::read(&layout.store())?.unwrap_or_default());
+    let first_members = options.lines().filter_map(|line| line.strip_prefix(INITIAL_CLUSTER));
+    let first_members = first_members.flat_map(|list| list.split(',')).map(str::to_owned);
+    let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(first_members);
+    Ok(urls.map(|url| host_of(&url).to_owned()).collect())
 }
 
 /// The IDs of the stores that this server has seen.
@@ -97,7 +120,10 @@ pub(super) async fn note_store_id(pki: &Path, store: &mut etcd_client::Client) -
 pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
     let aside = data.join(format!("{ASIDE}{}", runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis()));
     // Without the log first, no store starts on what is left.
-    for name in ["wal", "checkpoints", "retired", "cluster-token"].into_iter().filter(|name| data.join(name).exists()) {
+    for name in ["wal", "checkpoints", "retired", "cluster-token", "former-members"]
+        .into_iter()
+        .filter(|name| data.join(name).exists())
+    {
         files::folder(&aside)?;
         fs::rename(data.join(name), aside.join(name)).with_context(|| format!("move {name} to {}", aside.display()))?;
     }

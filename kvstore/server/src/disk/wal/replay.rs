@@ -63,6 +63,12 @@ struct Scanned {
     flaw: Option<String>,
 }
 
+/// The owner of the log in `dir`, from the headers alone.
+pub(super) fn identity(files: &SharedFiles, dir: &Path) -> Result<Identity, DiskError> {
+    let last = find(files, dir)?.pop().ok_or_else(|| DiskError::damaged(dir, 0, "it holds no segment of the log"))?;
+    Ok(last.header.identity)
+}
+
 /// Reads the log in `dir`.
 pub(super) fn read(files: &SharedFiles, dir: &Path, after_index: u64) -> Result<Read, DiskError> {
     let mut segments = find(files, dir)?;
