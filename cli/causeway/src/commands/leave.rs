@@ -47,10 +47,16 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
     // Without an answer it counts as the last server, so that --force is needed.
     let has_own_etcd = layout.has_own_etcd();
-    let has_other_servers = bootstrap::may_have_other_servers(&layout)
-        && !has_own_etcd
-        && bootstrap::count_members(&layout).await.is_ok_and(|(voters, learners)| voters + learners > 1);
+    let counted = match bootstrap::may_have_other_servers(&layout) && !has_own_etcd {
+        true => bootstrap::count_members(&layout).await,
+        false => Ok((0, 0)),
+    };
+    let has_other_servers = counted.as_ref().is_ok_and(|(voters, learners)| voters + learners > 1);
     if !args.force {
+        counted.context(
+            "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
+             with --force",
+        )?;
         ensure!(
             !(has_own_etcd && member.is_first),
             "this is a server of cluster {}: if it is the last one, its authority and its operator go with it; repeat with \
