@@ -22,6 +22,7 @@ mod snapshot;
 mod user;
 
 pub use self::serve::gather as gather_serve_arguments;
+pub use self::snapshot::receive as receive_snapshot;
 
 #[derive(clap::Args)]
 pub struct Args {
@@ -134,6 +135,13 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let command = match args.command {
         Command::Serve(args) => return serve::run(*args).await,
         Command::Migrate(args) => return migrate::run(args).await,
+        Command::Snapshot(command) if command.is_on_kubernetes()? => {
+            let names_store = !args.kvstore_opt.is_empty() || args.cacert.is_some() || args.cert.is_some();
+            if names_store || args.login.user()?.is_some() {
+                bail!("--context names the store and its user: leave out --kvstore-opt, --user and the certificates");
+            }
+            return snapshot::on_kubernetes(command).await;
+        }
         Command::Snapshot(command @ (snapshot::Command::Status { .. } | snapshot::Command::Restore { .. })) => {
             return tokio::task::block_in_place(|| snapshot::offline(command));
         }
@@ -201,7 +209,7 @@ async fn operate(command: Command, mut client: etcd_client::Client) -> Result<Ex
         Command::Lease(command) => operate::lease(client, command).await,
         Command::Endpoint(command) => operate::endpoint(client, &command).await,
         Command::Member(command) => member::run(client, command).await,
-        Command::Snapshot(snapshot::Command::Save { file }) => snapshot::save(client, file).await,
+        Command::Snapshot(snapshot::Command::Save { file, .. }) => snapshot::save(client, &file).await,
         Command::User(command) => user::run(client, command).await,
         Command::Role(command) => role::run(client, command).await,
         other => unreachable!("{} is taken elsewhere", other.name()),

@@ -1,5 +1,6 @@
 //! Finds pods, runs commands in their containers, and connects to their ports.
 
+use std::io::Write;
 use std::time::Duration;
 
 use anyhow::{Context, Result, anyhow, bail};
@@ -16,6 +17,8 @@ pub const AGENT: &str = "agent";
 
 /// How much of each output of a command is read.
 const MAX_OUTPUT: u64 = 32 << 20;
+/// Bytes of a stream that are passed on at once.
+const PIECE: usize = 1 << 16;
 
 /// What commands need to know of a pod.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -79,6 +82,48 @@ impl Cluster {
         let ((stdin, stdout), stderr) =
             process.stdin().zip(process.stdout()).zip(process.stderr()).with_context(failed)?;
         Ok(Attached { stdin: Box::new(stdin), stdout: Box::new(stdout), stderr: Box::new(stderr), process })
+    }
+
+    /// Runs a command in a container with input and output of any length. Its failure is an error, with what it has said.
+    pub async fn pipe(
+        &self,
+        (pod, container): (&Pod, &str),
+        command: &[&str],
+        mut input: impl AsyncRead + Unpin,
+        output: &mut impl Write,
+    ) -> Result<()> {
+        let pods = Api::<v1::Pod>::namespaced(self.client.clone(), &pod.namespace);
+        let parameters = AttachParams::default().container(container).stdin(true);
+        let parameters = parameters.max_stdin_buf_size(PIECE).max_stdout_buf_size(PIECE);
+        let failed = || {
+            format!(
+                "context {}: start a command in pod {}, which needs the right for pods/exec",
+                self.context, pod.name
+            )
+        };
+        let mut process = pods.exec(&pod.name, command.iter().copied(), &parameters).await.with_context(failed)?;
+        let status = process.take_status().with_context(failed)?;
+        // Closing the input would end the whole connection with older API servers.
+        let (mut stdin, mut stdout) = process.stdin().zip(process.stdout()).with_context(failed)?;
+        let receiving = async {
+            let mut piece = vec![0; PIECE];
+            loop {
+                match stdout.read(&mut piece).await? {
+                    0 => return anyhow::Ok(()),
+                    length => output.write_all(&piece[..length])?,
+                }
+            }
+        };
+        // A command that fails reads no more, and its own words say why.
+        let sending = async { Ok(tokio::io::copy(&mut input, &mut stdin).await.ok()) };
+        let ((), said, _) = tokio::try_join!(receiving, read(process.stderr()), sending)?;
+        let status = status.await.with_context(|| format!("the connection to pod {} ended too early", pod.name))?;
+        let said = String::from_utf8_lossy(&said);
+        match (status.status.as_deref(), said.trim().trim_start_matches("error: ")) {
+            (Some("Success"), _) => Ok(()),
+            (_, "") => bail!("pod {}: {}", pod.name, status.message.unwrap_or_default()),
+            (_, said) => bail!("pod {}: {said}", pod.name),
+        }
     }
 
     /// Runs a command in a container. That it fails is not an error.
