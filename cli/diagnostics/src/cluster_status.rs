@@ -80,6 +80,9 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     if let Some(agents) = workloads.iter_mut().find(|workload| workload.name == "causeway") {
         ask_agents(cluster, &pods, agents).await;
     }
+    if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
+        ask_placer(cluster, store).await?;
+    }
     // Whoever may only look at a cluster may not read Helm's Secrets.
     let release = Release::read(cluster, &release_name(&config)).await.ok().flatten();
     let mut report = Report::new(workloads, release.map(|release| release.version().to_owned()));
@@ -106,6 +109,19 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) {
             }
         }
     }
+}
+
+/// The placer leaves its notes on the ConfigMap that lists the members.
+async fn ask_placer(cluster: &Cluster, store: &mut Workload) -> Result<()> {
+    let record = cluster.get(&format!("{}/causeway-store-address", cluster.path("configmaps"))).await?;
+    let notes = &record.unwrap_or_default()["metadata"]["annotations"];
+    if let Some(problem) = notes["causeway/problem"].as_str() {
+        store.errors.add("causeway-store-placer", problem.to_owned());
+    }
+    if let Some(shortfall) = notes["causeway/shortfall"].as_str() {
+        store.notices.add("causeway-store", shortfall.to_owned());
+    }
+    Ok(())
 }
 
 /// How many of the running pods with an address of their own have an endpoint.

@@ -59,6 +59,15 @@ store:
   members: ~
   # The nodes that may have a member. Of these it takes the control plane, if that is among them.
   nodeSelector: {kubernetes.io/os: linux}
+  # Workers get members, and with them the store's keys, when the control plane has too few nodes.
+  useWorkers: false
+  # Autoscalers may remove the nodes of members, one at a time. Nodes with taints of their own then get no member.
+  evictable: false
+  backups:
+    # Where a CronJob saves snapshots: a volume without its name, such as {persistentVolumeClaim: {claimName: backups}}.
+    volume: {}
+    schedule: "0 * * * *"
+    keep: 24
   # Keep one member on this node instead, and optionally at this address in place of the Node's InternalIP.
   nodeName: ""
   address: ""

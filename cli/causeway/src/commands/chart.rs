@@ -37,6 +37,12 @@ pub(crate) enum Command {
     PlaceStore(store::Placer),
     /// Run the member of the store that a ConfigMap lists for this node
     ServeStore(store::Serve),
+    /// Wait until the store can do without the member of this node, if the node is drained
+    HandOverStore(store::HandOver),
+    /// Read a snapshot from standard input, and make the store go on from it
+    RestoreStore(store::Restore),
+    /// Save a snapshot of the store in a directory, and remove the oldest ones
+    BackUpStore(store::BackUp),
     /// Keep a user of the store for each Node, and sign the certificates of the pods there
     AdmitNodes(store_users::Keeper),
     /// Get the certificate with which the pods of this node use the store
@@ -110,6 +116,9 @@ pub(crate) async fn run(command: Command) -> Result<ExitCode> {
         Command::Mount(mount) => mount.run()?,
         Command::PlaceStore(placer) => return placer.run().await,
         Command::ServeStore(serve) => return serve.run().await,
+        Command::HandOverStore(hand_over) => hand_over.run().await?,
+        Command::RestoreStore(restore) => restore.run().await?,
+        Command::BackUpStore(back_up) => back_up.run().await?,
         Command::AdmitNodes(keeper) => return keeper.run().await,
         Command::RequestCertificate(request) => request.run().await?,
         Command::StoreUsers { store, pki_dir, log } => {

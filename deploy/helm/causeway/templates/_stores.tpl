@@ -147,3 +147,17 @@ key-file: /etc/causeway/store/tls.key
           items: [{key: etcd-client-ca.crt, path: ca.crt}, {key: etcd-client.crt, path: tls.crt}, {key: etcd-client.key, path: tls.key}]
       {{- end }}
 {{- end }}
+
+{{/* The keys of taints that say nothing against a member of the store, as a YAML list. */}}
+{{- define "causeway.harmlessTaints" }}
+- node-role.kubernetes.io/control-plane
+- node-role.kubernetes.io/master
+- node-role.kubernetes.io/etcd
+- CriticalAddonsOnly
+{{- /* Without unschedulable, the only member could not return to a cordoned node that no other can replace. */}}
+{{- range list "not-ready" "unreachable" "unschedulable" "network-unavailable" "disk-pressure" "memory-pressure" "pid-pressure" }}
+- node.kubernetes.io/{{ . }}
+{{- end }}
+- node.cloudprovider.kubernetes.io/uninitialized
+- {{ quote .Values.agentNotReadyTaintKey }}
+{{- end }}

@@ -7,6 +7,11 @@ each, and the pods add their addresses, which clients watch. None of this needs 
 {{- if and (eq (int .Values.store.members) 5) (or .Values.store.nodeName .Values.store.address .Values.etcd.enabled) }}
   {{- fail "store.members=5 cannot stand beside store.nodeName or store.address, which mean one member, nor beside etcd.enabled" }}
 {{- end }}
+{{- range $name := list "useWorkers" "evictable" }}
+  {{- if and (get $.Values.store $name) (or $.Values.store.nodeName $.Values.store.address $.Values.etcd.enabled) }}
+    {{- fail (printf "store.%s cannot stand beside store.nodeName or store.address, which name the store's node, nor beside etcd.enabled" $name) }}
+  {{- end }}
+{{- end }}
 {{- $record := lookup "v1" "ConfigMap" .Release.Namespace "causeway-store-address" }}
 {{- $pinnedBefore := include "causeway.storePinnedTo" . | default (dig "metadata" "annotations" "causeway/pinned-before" "" $record) }}
 {{- $recorded := dig "metadata" "annotations" "causeway/members" "{}" $record | fromJson }}
@@ -122,6 +127,15 @@ spec:
           command: [causeway, chart, place-store, {{ quote .Release.Namespace }}, causeway-store-address]
           args:
             - --peer-port={{ .Values.store.peerPort }}
+            {{- range include "causeway.harmlessTaints" . | fromYamlArray }}
+            - {{ print "--harmless-taint=" . | quote }}
+            {{- end }}
+            {{- if .Values.store.evictable }}
+            - --only-harmless-taints
+            {{- end }}
+            {{- if .Values.store.useWorkers }}
+            - --use-workers
+            {{- end }}
             {{- if $perNode }}
             - --client-dir=/etc/causeway/store-client
             {{- end }}

@@ -7,6 +7,7 @@
 {{- $store := .Values.store }}
 {{- $announces := include "causeway.storeAnnounces" . }}
 {{- $node := include "causeway.storeNode" . }}
+{{- $handOver := dict "preStop" (dict "exec" (dict "command" (list "causeway" "chart" "hand-over-store" .Release.Namespace "causeway-store-address"))) }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-users") | nindent 2 }}
@@ -32,10 +33,22 @@ spec:
   template:
     metadata:
       labels: {k8s-app: causeway-store, app.kubernetes.io/part-of: causeway{{ if $node }}, cluster.x-k8s.io/drain: skip{{ end }}}
-      # New pods may wait while a member moves. Saving a node is not worth that.
-      annotations: {cluster-autoscaler.kubernetes.io/safe-to-evict: "false", karpenter.sh/do-not-disrupt: "true"}
+      annotations:
+        # `causeway kvstore snapshot --context` looks for this.
+        causeway/snapshots: "1"
+        # New pods may wait while a member moves. Saving a node is not worth that, unless the values say so.
+        cluster-autoscaler.kubernetes.io/safe-to-evict: {{ quote $store.evictable }}
+        {{- if not $store.evictable }}
+        karpenter.sh/do-not-disrupt: "true"
+        {{- end }}
     spec:
       {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
+      {{- /* Karpenter deletes a node under a pod that tolerates its taint, without an eviction. */}}
+      {{- if $store.evictable }}
+        {{- $tolerations := list }}
+        {{- range include "causeway.harmlessTaints" . | fromYamlArray }}{{ $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}{{ end }}
+        {{- $_ := set $place "tolerations" $tolerations }}
+      {{- end }}
       {{- if $announces }}
         {{- /* The port alone would not keep a new pod away from an old one while store.port changes. */}}
         {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "k8s-app" "causeway-store")) }}
@@ -46,6 +59,8 @@ spec:
       serviceAccountName: causeway-store
       # Unless it is set here, the API server fills this older field, and from it restores a name that a later manifest removes.
       serviceAccount: causeway-store
+      # For a member that hands its data over.
+      terminationGracePeriodSeconds: 120
       {{- else }}
       nodeName: {{ quote $node }}
       automountServiceAccountToken: false
@@ -56,8 +71,7 @@ spec:
           {{- include "causeway.unprivileged" . | nindent 10 }}
           {{- if $announces }}
           command: [causeway, chart, serve-store, {{ quote .Release.Namespace }}, causeway-store-address]
-          # Its successor gets a node only when this pod is gone. By then the placer has seen whether the node is cordoned.
-          lifecycle: {preStop: {sleep: {seconds: 2}}}
+          lifecycle: {{ toJson $handOver }}
           env:
             - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
@@ -108,11 +122,14 @@ spec:
           {{- if $perNode }}
           command: [causeway, chart, admit-nodes, {{ quote .Release.Namespace }}, causeway-store-users]
           args: [--store=/etc/causeway/store/client.yaml, --authority-dir=/etc/causeway/authority]
+          # A placer that the same drain has evicted needs its certificate and its user.
+          lifecycle: {{ toJson $handOver }}
           {{- else }}
           command: [causeway, chart, store-users, --store=/etc/causeway/store/client.yaml, --pki-dir=/etc/causeway/store]
           {{- end }}
           env:
             {{- if $perNode }}
+            - {name: K8S_NODE_NAME, valueFrom: {fieldRef: {fieldPath: spec.nodeName}}}
             {{- include "causeway.apiServerEnv" . | nindent 12 }}
             {{- end }}
             # `causeway kvstore` in this container is the user root.

@@ -6,17 +6,25 @@
 //!     ├──> labels Nodes and scales the Deployment, so that each member gets a pod
 //!     └──> adds, promotes and removes members of the store
 //! ```
-//! Only the placer decides that a cluster is founded. A pod that finds an empty disk reports that, and waits.
+//! Only the placer decides that a cluster is founded. A pod that finds an empty disk or a restored snapshot reports that, and waits.
 
+mod back_up;
+mod candidates;
+mod hand_over;
 mod membership;
 mod node;
 mod own_address;
 mod placer;
 mod plan;
 mod record;
+mod restore;
 mod serve;
+mod survey;
 mod workload;
 
+pub(crate) use back_up::BackUp;
+pub(crate) use hand_over::HandOver;
 pub(crate) use node::{LABEL, LEARNER};
 pub(crate) use placer::Placer;
+pub(crate) use restore::Restore;
 pub(crate) use serve::Serve;

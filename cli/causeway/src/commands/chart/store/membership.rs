@@ -82,7 +82,7 @@ async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, membe
 }
 
 /// The client file, for the members at these addresses.
-fn at(client: &EtcdConfig, ips: Vec<IpAddr>) -> EtcdConfig {
+pub(super) fn at(client: &EtcdConfig, ips: Vec<IpAddr>) -> EtcdConfig {
     let alias = client.endpoints.first().and_then(|endpoint| match Address::of(endpoint) {
         Address::Tcp { host, .. } => Some(HostAlias { hostname: host, ips }),
         Address::Unix(_) => None,

@@ -9,22 +9,28 @@ pub(crate) const LABEL: &str = "causeway/store";
 /// Beside that, on the node of a member that may not have the data yet. It outlives the record.
 pub(crate) const LEARNER: &str = "causeway/store-learner";
 pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
+pub(super) const ZONE: &str = "topology.kubernetes.io/zone";
+/// Autoscalers do not cordon a node that they remove, but give it one of these taints.
+const LEAVING: [&str; 3] = ["karpenter.sh/disrupted", "karpenter.sh/disruption", "ToBeDeletedByClusterAutoscaler"];
 
 /// By name.
 pub(super) type Nodes = BTreeMap<String, Node>;
 
 /// The order of the fields is that of their weight: the least Node is the best for a member.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Node {
     /// The values of the chart do not allow a member here.
     pub(super) is_excluded: bool,
     pub(super) is_down: bool,
-    /// It is cordoned or being deleted.
+    /// It is cordoned or being removed, or a new pod of the store could not start here.
     pub(super) is_leaving: bool,
     pub(super) is_worker: bool,
+    /// Somebody keeps it for other work.
+    pub(super) is_tainted: bool,
     pub(super) lacks_label: bool,
     pub(super) lacks_pod: bool,
     pub(super) has_learner: bool,
+    pub(super) zone: Option<String>,
 }
 
 /// Which Nodes may have a member
@@ -36,6 +42,15 @@ pub(super) struct Selector {
     /// The only Node that may get a member
     #[arg(long, value_name = "NAME")]
     pub(super) only_node: Option<String>,
+    /// Give workers a member when the control plane has too few Nodes
+    #[arg(long)]
+    pub(super) use_workers: bool,
+    /// Key of a taint that says nothing against a member; may be given several times. Nodes with others come last
+    #[arg(long, value_name = "KEY")]
+    pub(super) harmless_taint: Vec<String>,
+    /// Give no member to Nodes with other taints
+    #[arg(long)]
+    pub(super) only_harmless_taints: bool,
 }
 
 impl Node {
@@ -45,14 +60,22 @@ impl Node {
         let is_other = selector.only_node.as_ref().is_some_and(|name| metadata["name"] != **name);
         // Without a pod network no Node is ready, so only silence counts.
         let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
+        let taints = object["spec"]["taints"].as_array().into_iter().flatten();
+        let taints = taints.filter(|taint| taint["effect"] != "PreferNoSchedule");
+        let taints: Vec<&str> = taints.filter_map(|taint| taint["key"].as_str()).collect();
+        let is_tainted = taints.iter().any(|key| selector.harmless_taint.iter().all(|harmless| harmless != key));
+        let is_removed = !metadata["deletionTimestamp"].is_null() || taints.iter().any(|key| LEAVING.contains(key));
+        let takes_no_pod = object["spec"]["unschedulable"] == true || (is_tainted && selector.only_harmless_taints);
         Self {
             is_excluded: is_other || !selector.node_label.iter().all(has),
             is_down: conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown"),
-            is_leaving: object["spec"]["unschedulable"] == true || !metadata["deletionTimestamp"].is_null(),
+            is_leaving: is_removed || takes_no_pod,
             is_worker: labels[CONTROL_PLANE].is_null(),
+            is_tainted,
             lacks_label: labels[LABEL] != "true",
             lacks_pod: !has_pod,
             has_learner: labels[LEARNER] == "true",
+            zone: labels[ZONE].as_str().map(str::to_owned),
         }
     }
 

@@ -6,14 +6,14 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, bail};
 use k8s::Connection;
-use serde_json::Value;
 use tokio::sync::oneshot;
 
-use super::membership;
-use super::node::{CONTROL_PLANE, LABEL, Node, Nodes, Selector};
+use super::candidates::Candidates;
+use super::node::Selector;
 use super::plan::Plan;
-use super::record::{Members, Record, Role};
+use super::record::{Members, Notes, Record, Role};
 use super::workload::Workload;
+use super::{membership, survey};
 use crate::commands::chart::{Object, store_users};
 
 /// The time between two looks.
@@ -22,8 +22,10 @@ const EVERY: Duration = Duration::from_secs(1);
 const PATIENCE: Duration = Duration::from_secs(300);
 /// How long a new placer waits for its certificate, if there are members that could sign it.
 const FOR_CERTIFICATE: Duration = Duration::from_secs(10);
-/// Workers that are considered for a member.
-const CANDIDATES: usize = 100;
+/// The time between two looks at a store whose record asks for no change.
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A problem that ends sooner is a part of a start or a move.
+const WORTH_TELLING: Duration = Duration::from_secs(30);
 
 #[derive(clap::Args)]
 pub(crate) struct Placer {
@@ -56,6 +58,8 @@ struct Memory {
     /// In case somebody replaces the ConfigMap by an empty one.
     members: Members,
     failing_since: Option<Instant>,
+    /// When the store itself was last compared with the record.
+    checked_at: Option<Instant>,
 }
 
 impl Placer {
@@ -95,36 +99,61 @@ impl Placer {
     }
 
     async fn step(&self, connection: &Connection, memory: &mut Memory) -> Result<()> {
-        let Memory { members: known, failing_since } = memory;
         let Object { namespace, name, .. } = &self.record;
         let record = Record::read(connection, namespace, name).await?;
         if !record.members.is_empty() {
-            known.clone_from(&record.members);
+            memory.members.clone_from(&record.members);
         }
+        let is_due = memory.checked_at.is_none_or(|at| runtime::now() - at > CHECK_INTERVAL);
+        let known = if is_due { self.surveyed(&memory.members).await } else { memory.members.clone() };
         let workload = Workload::read(connection, namespace).await?;
-        let nodes = self.nodes(connection, known, &record, &workload).await?;
-        let (limit, pinned_before) = (self.members.into(), record.pinned_before.as_deref());
-        let is_silent = failing_since.is_some_and(|since| runtime::now() - since > PATIENCE);
-        let instance = &record.next_instance;
-        let plan = Plan { members: known, nodes: &nodes, limit, pinned_before, instance, is_silent };
-        let next = self.next(&plan).await;
-        *failing_since = next.is_err().then(|| failing_since.unwrap_or_else(runtime::now));
-        let members = next.as_ref().unwrap_or(known);
+        let (selector, limit) = (&self.selector, self.members.into());
+        let candidates = Candidates { connection, selector, workload: &workload, limit };
+        let nodes = candidates.read(&known, record.pinned_before.as_ref()).await?;
+        let failing_for = memory.failing_since.map(|since| runtime::now() - since).unwrap_or_default();
+        let plan = Plan {
+            members: &known,
+            nodes: &nodes,
+            limit,
+            uses_workers: selector.use_workers,
+            pinned_before: record.pinned_before.as_deref(),
+            instance: &record.next_instance,
+            is_silent: failing_for > PATIENCE,
+        };
+        let next = self.next(&plan, is_due || memory.failing_since.is_some()).await;
+        memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
+        memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
+        let members = next.as_ref().unwrap_or(&known);
         record.write(connection, members).await?;
+        let plan = Plan { members, ..plan };
         if !members.is_empty() {
-            workload.update(members, &nodes, &Plan { members, ..plan }.labelled()).await?;
+            workload.update(members, &nodes, &plan.labelled()).await?;
         }
-        next?;
-        match &self.selector.only_node {
-            Some(name) if !nodes.contains_key(name) => bail!("store.nodeName is {name}, and there is no such Node"),
-            _ => Ok(()),
+        let missing = selector.only_node.as_ref().filter(|name| !nodes.contains_key(*name));
+        let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
+        let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
+        record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
+        match missing {
+            Some(missing) => bail!(missing),
+            None => next.map(drop),
         }
     }
 
-    async fn next(&self, plan: &Plan<'_>) -> Result<Members> {
+    /// Without its certificate the placer can ask nobody, which the next step reports.
+    async fn surveyed(&self, members: &Members) -> Members {
+        let Ok(client) = kvstore::load_config(&self.store) else { return members.clone() };
+        survey::judge(members, &survey::ask(&client, members).await)
+    }
+
+    /// `must_ask` compares the store's own list even with a record that asks for no change.
+    async fn next(&self, plan: &Plan<'_>, must_ask: bool) -> Result<Members> {
+        if let Some(founder) = plan.restored() {
+            tracing::info!(node = founder.keys().next(), "the store goes on from a snapshot");
+            return Ok(founder);
+        }
         let mut next = plan.next();
         let is_settled = next == *plan.members && next.values().all(|member| member.role == Some(Role::Voter));
-        if is_settled && !next.is_empty() {
+        if is_settled && !next.is_empty() && !must_ask {
             return Ok(next);
         }
         let updating = async {
@@ -141,42 +170,6 @@ impl Placer {
             }
             Err(error) => Err(error),
         }
-    }
-
-    /// The Nodes that matter now. In a large cluster whose members are in place, these are a few.
-    async fn nodes(
-        &self,
-        connection: &Connection,
-        members: &Members,
-        record: &Record,
-        workload: &Workload<'_>,
-    ) -> Result<Nodes> {
-        let read = |object: &Value| {
-            let name = object["metadata"]["name"].as_str()?;
-            Some((name.to_owned(), Node::of(object, &self.selector, workload.has_pod_on(name))))
-        };
-        let list = async |query: &str| -> Result<Nodes> {
-            let list =
-                connection.get(&format!("/api/v1/nodes?{query}")).await.context("list Nodes")?.unwrap_or_default();
-            Ok(list["items"].as_array().into_iter().flatten().filter_map(read).collect())
-        };
-        let mut nodes = list(&format!("labelSelector={LABEL}%3Dtrue")).await?;
-        for name in members.keys().chain(&self.selector.only_node).chain(&record.pinned_before) {
-            if !nodes.contains_key(name) {
-                nodes.extend(list(&format!("fieldSelector=metadata.name%3D{name}")).await?);
-            }
-        }
-        let is_at_risk = |name: &String| members[name].loss.is_some() || !nodes.get(name).is_some_and(Node::is_usable);
-        let may_move = members.is_empty() || members.keys().any(is_at_risk);
-        if self.selector.only_node.is_none() && (may_move || members.len() < self.members.into()) {
-            nodes.extend(list(&format!("labelSelector={CONTROL_PLANE}")).await?);
-            let has_control_plane = nodes.values().any(|node| !node.is_excluded && !node.is_worker);
-            if !has_control_plane || (may_move && members.len() <= 1) {
-                let labels = self.selector.node_label.join(",").replace('=', "%3D");
-                nodes.extend(list(&format!("limit={CANDIDATES}&labelSelector={labels}")).await?);
-            }
-        }
-        Ok(nodes)
     }
 }
 

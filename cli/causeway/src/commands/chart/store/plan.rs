@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use bootstrap::Promotion;
 
 use super::node::{Node, Nodes};
-use super::record::{Loss, Member, Members, Origin, Role};
+use super::record::{Loss, Member, Members, Origin, Role, Snapshot};
 
 pub(super) struct Plan<'a> {
     pub(super) members: &'a Members,
@@ -17,6 +17,8 @@ pub(super) struct Plan<'a> {
     pub(super) nodes: &'a Nodes,
     /// The most members that there should be.
     pub(super) limit: usize,
+    /// Workers may have members beside the control plane.
+    pub(super) uses_workers: bool,
     pub(super) pinned_before: Option<&'a str>,
     pub(super) instance: &'a str,
     /// The store has not answered for so long that a move waits no longer for its data.
@@ -24,7 +26,7 @@ pub(super) struct Plan<'a> {
 }
 
 /// So many members have no majority without each of them.
-const FEW: usize = 2;
+pub(super) const FEW: usize = 2;
 
 impl Plan<'_> {
     /// The members of the next step, for a store that works.
@@ -39,8 +41,11 @@ impl Plan<'_> {
         let allowed = next.keys().filter(|name| !self.must_leave(&self.nodes[*name])).count();
         // An even number survives no more losses than the odd one below it.
         let wanted = (self.limit.min(allowed + free.len()).saturating_sub(1)) | 1;
-        let added = free.into_iter().take(wanted.saturating_sub(next.len()));
-        next.extend(added.map(|name| self.new_member(name, Origin::OtherMembers)));
+        while next.len() < wanted
+            && let Some(name) = self.best_of(&free, &next)
+        {
+            next.extend([self.new_member(name, Origin::OtherMembers)]);
+        }
         if allowed == 0 && next.len() == 1 {
             next.extend(self.successor().map(|name| self.new_member(name, Origin::OtherMembers)));
         }
@@ -49,7 +54,8 @@ impl Plan<'_> {
         }
 
         // A voter is the worst only when there is no learner, so it stays until those who take its place can vote.
-        let worst = self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.nodes[*name]));
+        let worst =
+            self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.rank(name, self.members)));
         if let Some((name, _)) = worst
             && (allowed > self.limit || self.must_leave(&self.nodes[name]))
             && next.len() > 1
@@ -57,6 +63,30 @@ impl Plan<'_> {
             next.remove(name);
         }
         next
+    }
+
+    /// The one member of a new cluster, if somebody has restored a snapshot. It wins over the others, since that is its purpose.
+    pub(super) fn restored(&self) -> Option<Members> {
+        let is_offered = |member: &Member| matches!(member.snapshot, Some(Snapshot::Staged | Snapshot::InPlace));
+        let (name, member) = self.members.iter().find(|(name, it)| is_offered(it) && self.nodes.contains_key(*name))?;
+        let (name, founder) = self.new_member(name, Origin::OwnDisk);
+        let snapshot = (member.snapshot == Some(Snapshot::Staged)).then_some(Snapshot::Accepted);
+        Some([(name, Member { snapshot, ..founder })].into())
+    }
+
+    /// Why the store stays smaller than it may be.
+    pub(super) fn shortfall(&self) -> Option<String> {
+        let (has, limit, free) = (self.members.len(), self.limit, self.free_nodes().len());
+        if has == 0 || has >= limit || self.next() != *self.members {
+            return None;
+        }
+        let (place, remedy) = match self.takes_workers() {
+            true => ("that fit store.nodeSelector", "add nodes"),
+            false => ("of the control plane", "add some, or set store.useWorkers=true"),
+        };
+        let nodes = has + free;
+        let even = if nodes > has { ", and an even number of members survives no more losses" } else { "" };
+        Some(format!("it has {has} of {limit} members, because usable nodes {place} number {nodes}{even}: {remedy}"))
     }
 
     /// A voter that must leave waits for the learners, so these cannot wait for an odd number.
@@ -89,11 +119,11 @@ impl Plan<'_> {
         };
         let lacks_vote = |name: &String| self.members.get(name).is_some_and(|member| !member.is_voter());
         let survivors = self.nodes.iter().filter(|(name, node)| has_data(name, node));
-        let survivor = survivors.min_by_key(|(name, node)| (node.is_down, lacks_vote(name), **node));
+        let survivor = survivors.min_by_key(|(name, node)| (node.is_down, lacks_vote(name), *node));
         let others = self.nodes.iter().filter(|(_, node)| !node.is_excluded && !node.is_down);
         let founder = match survivor {
             Some((name, _)) => self.new_member(name, Origin::OwnDisk),
-            None => self.new_member(others.min_by_key(|(_, node)| **node)?.0, Origin::Nothing),
+            None => self.new_member(others.min_by_key(|(_, node)| *node)?.0, Origin::Nothing),
         };
         Some([founder].into())
     }
@@ -140,19 +170,35 @@ impl Plan<'_> {
     /// Where the only member may go. It takes a worker if it must.
     fn successor(&self) -> Option<&String> {
         let free = self.nodes.iter().filter(|(name, node)| node.is_usable() && !self.members.contains_key(*name));
-        free.min_by_key(|(_, node)| **node).map(|(name, _)| name)
+        free.min_by_key(|(_, node)| *node).map(|(name, _)| name)
     }
 
-    /// Where further members may go, the best first: to the control plane, or to workers in a cluster that shows none.
+    fn takes_workers(&self) -> bool {
+        self.uses_workers || self.nodes.values().all(|node| node.is_excluded || node.is_worker)
+    }
+
+    /// Where further members may go.
     fn free_nodes(&self) -> Vec<&String> {
-        let takes_workers = self.nodes.values().all(|node| node.is_excluded || node.is_worker);
+        let takes_workers = self.takes_workers();
         let is_free = |name: &&String| {
             let node = &self.nodes[*name];
             node.is_usable() && (takes_workers || !node.is_worker) && !self.members.contains_key(*name)
         };
-        let mut free: Vec<_> = self.nodes.keys().filter(is_free).collect();
-        free.sort_by_key(|name| self.nodes[*name]);
-        free
+        self.nodes.keys().filter(is_free).collect()
+    }
+
+    /// Where the next member beside `members` goes.
+    fn best_of<'a>(&self, free: &[&'a String], members: &Members) -> Option<&'a String> {
+        free.iter().copied().filter(|name| !members.contains_key(*name)).min_by_key(|name| self.rank(name, members))
+    }
+
+    /// The least is the best place for a member. Zones count only between nodes that are equally fit.
+    fn rank(&self, name: &str, members: &Members) -> impl Ord + use<> {
+        let node = &self.nodes[name];
+        let others = members.keys().filter(|other| *other != name).filter_map(|other| self.nodes.get(other));
+        let neighbours = others.filter(|other| other.zone == node.zone && !self.must_leave(other)).count();
+        let faults = [node.is_excluded, node.is_down, node.is_leaving, node.is_worker, node.is_tainted];
+        (faults, neighbours, node.clone())
     }
 
     fn new_member(&self, name: &str, origin: Origin) -> (String, Member) {

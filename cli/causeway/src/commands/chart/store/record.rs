@@ -11,6 +11,9 @@ use serde_json::json;
 const MEMBERS: &str = "causeway/members";
 /// The annotation with the node of a store that ran before there was a record. The chart writes it.
 const PINNED_BEFORE: &str = "causeway/pinned-before";
+/// Annotations for `causeway status`: why the placer is stuck, and why there are fewer members than were asked for.
+const PROBLEM: &str = "causeway/problem";
+const SHORTFALL: &str = "causeway/shortfall";
 /// The key that clients read.
 const ADDRESSES: &str = "store.address";
 
@@ -33,6 +36,27 @@ pub(super) struct Member {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) peer_port: Option<u16>,
     pub(super) loss: Option<Loss>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) snapshot: Option<Snapshot>,
+}
+
+/// A snapshot that has been restored on a member's node.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) enum Snapshot {
+    /// It waits beside the member's data.
+    Staged,
+    /// The placer has made this member a founder, which starts from the staged snapshot.
+    Accepted,
+    /// Somebody has put it in the place of the member's data.
+    InPlace,
+}
+
+/// What the placer tells people.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(super) struct Notes {
+    pub(super) problem: Option<String>,
+    pub(super) shortfall: Option<String>,
 }
 
 /// Where a member's first data comes from.
@@ -68,6 +92,7 @@ pub(super) struct Record {
     pub(super) pinned_before: Option<String>,
     /// A name for new members that no earlier one has had.
     pub(super) next_instance: String,
+    notes: Notes,
     path: String,
     version: String,
 }
@@ -85,7 +110,8 @@ impl Member {
 
     /// Where it serves clients, if it does.
     pub(super) fn serving_address(&self) -> Option<IpAddr> {
-        self.address.filter(|_| self.loss.is_none() && (self.role.is_some() || self.is_founder()))
+        let is_usable = self.loss.is_none() && self.snapshot != Some(Snapshot::InPlace);
+        self.address.filter(|_| is_usable && (self.role.is_some() || self.is_founder()))
     }
 }
 
@@ -102,7 +128,17 @@ impl Record {
             format!("the annotation {MEMBERS} of ConfigMap {namespace}/{name} is damaged: remove it")
         })?;
         let (version, pinned_before) = (text("resourceVersion").to_owned(), annotation(PINNED_BEFORE).map(Into::into));
-        Ok(Self { members, pinned_before, next_instance: format!("{}/{version}", text("uid")), path, version })
+        let [problem, shortfall] = [PROBLEM, SHORTFALL].map(|name| annotation(name).map(Into::into));
+        let next_instance = format!("{}/{version}", text("uid"));
+        Ok(Self { members, pinned_before, next_instance, notes: Notes { problem, shortfall }, path, version })
+    }
+
+    pub(super) async fn tell(&self, connection: &Connection, notes: &Notes) -> Result<()> {
+        if *notes == self.notes {
+            return Ok(());
+        }
+        let patch = json!({"metadata": {"annotations": {PROBLEM: notes.problem, SHORTFALL: notes.shortfall}}});
+        connection.patch(&self.path, &patch).await.map(drop).context("record the state of the placer")
     }
 
     /// Fails if the ConfigMap has changed since it was read.

@@ -15,8 +15,8 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
 use super::membership::url;
-use super::own_address;
-use super::record::{Loss, Members, Origin, Record};
+use super::record::{Loss, Member, Members, Origin, Record, Snapshot};
+use super::{own_address, restore};
 use crate::commands::chart::Object;
 
 /// The time between two looks at the record.
@@ -108,6 +108,7 @@ impl Serve {
     async fn prepare(&self, connection: &Connection) -> Result<Start> {
         let record = self.read(connection).await?;
         let mut members = record.members.clone();
+        let has_others = members.len() > 1;
         let own = members.get_mut(&self.node_name).context("the placer has no member for this node")?;
         let is_own_data = files::read(&self.instance_file())?.is_some_and(|instance| instance == own.instance);
         let address = match own.address.filter(own_address::is_local) {
@@ -115,19 +116,24 @@ impl Serve {
             None => own_address::find(connection, &self.node_name).await?,
         };
         let has_data = is_own_data && kvstore_server::has_member(&self.data_dir)?;
-        if (own.role.is_some() && !has_data) || (is_own_data && kvstore_server::is_retired(&self.data_dir)) {
+        if has_data && has_others && self.is_another_member(own) {
+            own.snapshot = Some(Snapshot::InPlace);
+        } else if (own.role.is_some() && !has_data) || (is_own_data && kvstore_server::is_retired(&self.data_dir)) {
             own.loss = Some(Loss::Data);
         } else if own.id.is_some() && own.address != Some(address) {
             own.loss = Some(Loss::Address);
         } else if own.loss.is_none() {
             if !is_own_data {
-                self.take_disk(own.origin, &own.instance)?;
+                self.take_disk(own)?;
             }
             own.address = Some(address);
         }
         let own = own.clone();
         record.write(connection, &members).await?;
         match own.loss {
+            _ if own.snapshot == Some(Snapshot::InPlace) => {
+                bail!("a snapshot was restored here, so the placer must make the other members start from it")
+            }
             Some(Loss::Data) => bail!("this member's data is gone, so the placer must replace it"),
             Some(Loss::Address) => bail!("this node has another address now, so the placer must replace its member"),
             None if own.id.is_none() && !own.is_founder() => bail!("the placer has not added this member yet"),
@@ -136,11 +142,19 @@ impl Serve {
         Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
     }
 
+    /// A restore makes a new member. Damage is for the store to report.
+    fn is_another_member(&self, recorded: &Member) -> bool {
+        recorded.id.is_some_and(|id| kvstore_server::stored_member_id(&self.data_dir).is_ok_and(|stored| stored != id))
+    }
+
     /// Leaves in the data directory only what a new member may start from.
-    fn take_disk(&self, origin: Origin, instance: &str) -> Result<()> {
+    fn take_disk(&self, own: &Member) -> Result<()> {
         let (data, aside) = (&self.data_dir, self.data_dir.with_extension("before-move"));
-        let keeps =
-            origin == Origin::OwnDisk && go_on_alone(data).with_context(|| format!("go on from {}", data.display()))?;
+        let staged = restore::staged(data);
+        // Once it is moved, a run that was cut short finds it as the node's own data.
+        let takes_staged = own.snapshot == Some(Snapshot::Accepted) && staged.exists();
+        let may_keep = own.origin == Origin::OwnDisk && !takes_staged;
+        let keeps = may_keep && go_on_alone(data).with_context(|| format!("go on from {}", data.display()))?;
         if !keeps && data.exists() {
             eprintln!(
                 "warning: the data in {} is of an earlier member, so it moves to {}",
@@ -150,7 +164,10 @@ impl Serve {
             files::remove(&aside)?;
             fs::rename(data, &aside).with_context(|| format!("set {} aside", data.display()))?;
         }
-        files::write(&self.instance_file(), instance, files::PRIVATE)
+        if takes_staged {
+            fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
+        }
+        files::write(&self.instance_file(), &own.instance, files::PRIVATE)
     }
 
     fn peers(&self, members: &Members) -> String {

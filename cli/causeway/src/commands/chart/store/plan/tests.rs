@@ -1,48 +1,68 @@
 use serde_json::json;
 
-use super::super::node::{CONTROL_PLANE, LABEL, LEARNER, Selector};
+use super::super::node::{CONTROL_PLANE, LABEL, LEARNER, Selector, ZONE};
 use super::*;
 
-/// Each Node is a letter and words for its state. Returns the members after one step: a new one with `+`, and a founder with `!`,
-/// or with `=` if it keeps the data. Then follow the nodes that have the label before that step.
-fn step(limit: usize, nodes: &str) -> (String, String) {
-    let selector = Selector { node_label: vec!["os=linux".to_owned()], only_node: None };
+/// Each Node is a letter and words for its state; `@1` is its zone.
+fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) -> T {
+    let selector = Selector {
+        node_label: vec!["os=linux".to_owned()],
+        harmless_taint: vec!["not-ready".to_owned()],
+        only_harmless_taints: nodes.contains("evictable"),
+        ..Selector::default()
+    };
     let (mut all, mut members, mut pinned_before) = (Nodes::new(), Members::new(), None);
     for words in nodes.split(", ") {
         let (name, has) = (&words[..1], |word| words.contains(word));
         let labels = json!({
             CONTROL_PLANE: has("control").then_some(""), LABEL: has("labelled").then_some("true"),
-            LEARNER: has("joining").then_some("true"),
+            LEARNER: has("joining").then_some("true"), ZONE: words.split_once('@').map(|(_, zone)| zone),
             "os": if has("windows") { "windows" } else { "linux" },
         });
+        let taints = ["gpu", "not-ready", "karpenter.sh/disrupted"].into_iter().filter(|key| has(key));
+        let taints: Vec<_> = taints.map(|key| json!({"key": key, "effect": "NoSchedule"})).collect();
         let object = json!({
-            "metadata": {"name": name, "labels": labels}, "spec": {"unschedulable": has("cordoned") || has("drained")},
+            "metadata": {"name": name, "labels": labels},
+            "spec": {"unschedulable": has("cordoned") || has("drained"), "taints": taints},
             "status": {"conditions": [{"type": "Ready", "status": if has("down") { "Unknown" } else { "False" }}]},
         });
         let role = has("voter").then_some(Role::Voter).or(has("learner").then_some(Role::Learner));
         if !has("deleted") {
-            all.insert(name.to_owned(), Node::of(&object, &selector, role.is_some() && !has("drained")));
+            let has_pod = role.is_some() && !has("drained") && !has("evicted");
+            all.insert(name.to_owned(), Node::of(&object, &selector, has_pod));
         }
         if role.is_some() || has("founding") {
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Address));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
-            members.insert(name.to_owned(), Member { role, loss, origin, ..Member::default() });
+            let snapshot = has("restored").then_some(Snapshot::InPlace);
+            members.insert(name.to_owned(), Member { role, loss, origin, snapshot, ..Member::default() });
         }
         pinned_before = pinned_before.or(has("pinned").then_some(name));
     }
-    let is_silent = nodes.contains("silent");
-    let plan = Plan { members: &members, nodes: &all, limit, pinned_before, instance: "new", is_silent };
-    let next = if plan.may_lack_majority() { plan.founder().unwrap_or(members.clone()) } else { plan.next() };
+    let (is_silent, uses_workers) = (nodes.contains("silent"), nodes.contains("useWorkers"));
+    look(&Plan { members: &members, nodes: &all, limit, uses_workers, pinned_before, instance: "new", is_silent })
+}
+
+/// Returns the members after one step: a new one with `+`, and a founder with `!`, or with `=` if it keeps the data. Then follow
+/// the nodes that have the label before that step.
+fn step(limit: usize, nodes: &str) -> (String, String) {
     let mark = |member: &Member| match member.origin {
         _ if member.instance != "new" => "",
         Origin::OtherMembers => "+",
         Origin::Nothing => "!",
         Origin::OwnDisk => "=",
     };
-    (
-        next.iter().map(|(name, member)| format!("{name}{}", mark(member))).collect(),
-        plan.labelled().into_iter().cloned().collect(),
-    )
+    with_plan(limit, nodes, |plan| {
+        let next = match plan.restored() {
+            Some(restored) => restored,
+            None if plan.may_lack_majority() => plan.founder().unwrap_or(plan.members.clone()),
+            None => plan.next(),
+        };
+        (
+            next.iter().map(|(name, member)| format!("{name}{}", mark(member))).collect(),
+            plan.labelled().into_iter().cloned().collect(),
+        )
+    })
 }
 
 fn check(cases: &[(usize, &str, &str)]) {
@@ -163,4 +183,47 @@ fn an_evicted_member_returns_only_if_the_store_needs_it() {
     ] {
         assert_eq!(step(3, nodes).1, labelled, "{nodes}");
     }
+}
+
+/// Regression: members were placed by the alphabet.
+#[test]
+fn members_spread_over_zones_and_avoid_taints() {
+    check(&[
+        (3, "a voter @1, b @1, c @1, d @2, e @2, f @3", "ad+f+"),
+        (5, "a voter @1, b @1, c @1, d @1, e @2, f @2, g @3", "ab+e+f+g+"),
+        (3, "a voter @1, b voter @2, c @1, d @2, e not-ready @3", "abe+"),
+        (3, "a voter, b gpu, c gpu, d, e", "ad+e+"),
+        (3, "a voter @1, b @1, c @1, d gpu @2", "ab+c+"),
+        (3, "a voter, b gpu, c gpu", "ab+c+"),
+        (3, "a voter evictable, b gpu, c gpu", "a"),
+        (3, "a gpu, b", "b!"),
+        (3, "a voter @1, b voter @1, c voter @2, d voter @3, e voter @3", "abcd"),
+        (3, "a voter @1, b voter @1, c voter @2, d voter @3", "acd"),
+    ]);
+}
+
+#[test]
+fn workers_fill_up_the_control_plane_if_that_is_asked_for() {
+    check(&[
+        (3, "a voter control useWorkers, b, c", "ab+c+"),
+        (3, "a voter control useWorkers, b, c, d control", "ab+d+"),
+    ]);
+    let said = |nodes| with_plan(3, nodes, |plan| plan.shortfall()).unwrap_or_default();
+    assert!(said("a voter control, b, c").contains("1 of 3 members") && said("a voter control").contains("useWorkers"));
+    assert!(said("a voter, b").contains("even number") && said("a voter, b").ends_with("add nodes"));
+    assert_eq!([said("a voter, b, c"), said("a voter, b voter, c voter")], ["", ""]);
+}
+
+#[test]
+fn an_autoscaler_takes_a_node_without_a_cordon() {
+    check(&[
+        (3, "a voter karpenter.sh/disrupted evicted, b voter, c voter, d", "bc"),
+        (3, "a voter, b voter, c karpenter.sh/disrupted, d", "abd+"),
+        (1, "a voter karpenter.sh/disrupted, b", "ab+"),
+    ]);
+}
+
+#[test]
+fn a_restored_member_founds_the_cluster_anew() {
+    check(&[(3, "a voter, b voter restored, c voter", "b="), (3, "a voter, b voter restored deleted, c voter", "ac")]);
 }

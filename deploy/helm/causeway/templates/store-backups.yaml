@@ -1,0 +1,50 @@
+{{- /* The store's own pods mount no such volume: its driver may need the pod network, which needs the store. */}}
+{{- include "causeway.complete" . }}
+{{- $backups := .Values.store.backups }}
+{{- if $backups.volume }}
+{{- if .Values.etcd.enabled }}{{ fail "store.backups cannot stand beside etcd.enabled: back up that etcd with its own tools" }}{{ end }}
+{{- if lt (int $backups.keep) 1 }}{{ fail "store.backups.keep must be 1 or more" }}{{ end }}
+{{- $announces := include "causeway.storeAnnounces" . }}
+apiVersion: batch/v1
+kind: CronJob
+metadata: {{- include "causeway.metadata" (list . "causeway-store-backup") | nindent 2 }}
+spec:
+  schedule: {{ quote $backups.schedule }}
+  concurrencyPolicy: Forbid
+  jobTemplate:
+    spec:
+      # One that hangs would hold up all later ones.
+      activeDeadlineSeconds: 1800
+      template:
+        spec:
+          {{- /* It has the key of root, which only the nodes of members may have. */}}
+          {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
+          {{- include "causeway.scheduling" (list . $place "system-cluster-critical") | nindent 10 }}
+          {{- if not $announces }}
+          nodeName: {{ include "causeway.storeNode" . | quote }}
+          {{- end }}
+          automountServiceAccountToken: false
+          restartPolicy: OnFailure
+          securityContext: {seccompProfile: {type: RuntimeDefault}, seLinuxOptions: {type: spc_t, level: s0}}
+          containers:
+            - name: backup
+              {{- include "causeway.unprivileged" . | nindent 14 }}
+              command: [causeway, chart, back-up-store]
+              args: [--store=/etc/causeway/store/client.yaml, --dir=/var/backups/causeway, --keep={{ $backups.keep }}]
+              {{- include "causeway.helperResources" (list . dict) | nindent 14 }}
+              volumeMounts:
+                - {name: root, mountPath: /etc/causeway/store, readOnly: true}
+                - {name: backups, mountPath: /var/backups/causeway}
+                {{- if $announces }}
+                - {name: announced, mountPath: /etc/causeway/announced, readOnly: true}
+                {{- end }}
+          volumes:
+            - {{ merge (dict "name" "backups") $backups.volume | toJson }}
+            {{- if $announces }}
+            - {name: announced, configMap: {name: causeway-store-address}}
+            {{- end }}
+            - name: root
+              projected:
+                defaultMode: 256
+                sources: [configMap: {name: causeway-store-client}, secret: {name: causeway-store-root-cert}]
+{{- end }}
