@@ -37,7 +37,10 @@ pub use handshake::fault as handshake_fault;
 pub use member_states::{MemberState, Progress, member_states};
 pub use members::known_endpoints;
 
-use self::{connector::Connector, services::Services};
+use self::{
+    connector::Connector,
+    services::{Leader, Services},
+};
 use crate::{
     Backend, Cause, Error, EtcdConfig, Header, LeaseGrant, LeaseId, LeaseKeys, Operation, Pending, Range, RangeResult,
     Revision, ServerStatus, Txn, TxnResult, WatchStream,
@@ -65,9 +68,21 @@ pub(crate) struct ClusterPin {
 /// # Errors
 /// When the configuration is not usable, or the store does not take the user.
 pub async fn client(config: &EtcdConfig) -> Result<Client, ConnectError> {
+    client_with(config, Leader::Required).await
+}
+
+/// The same, for asking a member about itself: it answers also without a leader.
+///
+/// # Errors
+/// As [`client`].
+pub async fn member_client(config: &EtcdConfig) -> Result<Client, ConnectError> {
+    client_with(config, Leader::Optional).await
+}
+
+async fn client_with(config: &EtcdConfig, leader: Leader) -> Result<Client, ConnectError> {
     let connector = Connector::new(config)?;
     let failed = |source| ConnectError::Setup { endpoints: connector.endpoints(), source };
-    services::log_in(&connector, config.user()?, etcd_client::Channel::Tonic).await.map_err(failed)
+    services::log_in(&connector, config.user()?, leader, etcd_client::Channel::Tonic).await.map_err(failed)
 }
 
 // === impl Etcd ===

@@ -99,17 +99,17 @@ impl Recovery {
             members = bootstrap::ask_members(layout).await?;
         }
         let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
-        // A member that runs has the lock, and has answered.
-        let stored = kvstore_server::inspect(&data).ok();
-        let kept = saved.or(own).or(stored.as_ref().map(|stored| stored.revision));
-        if let Some(host) = would_go_on(&members, options.node.as_str(), stored.is_some_and(|stored| stored.is_removed))
-        {
+        let kept = match saved.or(own) {
+            Some(revision) => revision,
+            None => stored_revision(&data).await?,
+        };
+        if let Some(host) = would_go_on(&members, options.node.as_str()) {
             bail!(
                 "nothing is changed: this server is no member of the store on {host}, so that would go on as a second one. Run the \
                  command there, or first run `systemctl disable --now causeway-store` on all servers of that store"
             );
         }
-        if let Some(objection) = objection(&members, kept.filter(|_| saved.is_none())).filter(|_| !force) {
+        if let Some(objection) = objection(&members, saved.is_none().then_some(kept)).filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. `causeway recover --force` goes on all the same; the other members then stop"
             );
@@ -172,12 +172,26 @@ impl Recovery {
 }
 
 /// The host of a member that no longer listens to this server, and so cannot be told to stop.
-fn would_go_on<'a>(members: &'a [Answering], node: &str, is_removed: bool) -> Option<&'a str> {
-    let lacks_this_one = |member: &&Answering| match &member.members {
-        Some(names) => names.iter().all(|name| name != node),
-        None => is_removed,
-    };
+fn would_go_on<'a>(members: &'a [Answering], node: &str) -> Option<&'a str> {
+    let lacks_this_one = |member: &&Answering| member.members.iter().all(|name| name != node);
     members.iter().filter(|member| !member.is_own).find(lacks_this_one).map(|member| member.host.as_str())
+}
+
+/// That of a member that does not answer. systemd starts one that fails again and again, and each time it has the lock for a moment.
+async fn stored_revision(data: &Path) -> Result<i64> {
+    let began = runtime::now();
+    loop {
+        match tokio::task::block_in_place(|| kvstore_server::inspect(data)) {
+            Err(RecoverError::Locked(_)) if runtime::now() - began < ELECTION => runtime::sleep(ELECTION / 20).await,
+            Err(RecoverError::Locked(_)) => {
+                bail!(
+                    "nothing is changed: this server's member runs but does not answer. Run `systemctl stop {UNIT}` first"
+                )
+            }
+            Ok(stored) => return Ok(stored.revision),
+            Err(error) => return Err(error).context("nothing is changed: use another server, or give --snapshot"),
+        }
+    }
 }
 
 /// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.
@@ -199,8 +213,7 @@ fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String>
     })
 }
 
-fn losses(members: &[Answering], kept: Option<i64>) -> String {
-    let Some(kept) = kept else { return "writes that this server's member lacks are lost".to_owned() };
+fn losses(members: &[Answering], kept: i64) -> String {
     let start = format!("the store goes on from revision {kept}");
     match members.iter().max_by_key(|member| member.revision).filter(|member| member.revision > kept) {
         Some(furthest) => {
@@ -215,16 +228,20 @@ mod tests {
     use super::*;
 
     fn member(host: &str, revision: i64, has_leader: bool) -> Answering {
-        Answering { host: host.to_owned(), is_own: host == "own", cluster_id: 7, revision, has_leader, members: None }
+        Answering {
+            host: host.to_owned(),
+            is_own: host == "own",
+            cluster_id: 7,
+            revision,
+            has_leader,
+            members: vec!["a1".into(), "a2".into()],
+        }
     }
 
     #[test]
     fn a_server_that_the_others_have_removed_cannot_replace_their_store() {
-        let listing =
-            |names: [&str; 2]| [Answering { members: Some(names.map(Into::into).into()), ..member("a2", 5, true) }];
-        assert_eq!(would_go_on(&listing(["a1", "a2"]), "a1", false), None);
-        assert_eq!(would_go_on(&listing(["a2", "a3"]), "a1", false), Some("a2"));
-        assert_eq!(would_go_on(&[member("a2", 5, false)], "a1", true), Some("a2"));
+        assert_eq!(would_go_on(&[member("a2", 5, true)], "a1"), None);
+        assert_eq!(would_go_on(&[member("own", 5, false), member("a2", 5, false)], "a3"), Some("a2"));
     }
 
     #[test]
@@ -234,6 +251,6 @@ mod tests {
         let survivors = [member("own", 5, false), member("a2", 9, false)];
         assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
         assert_eq!(objection(&survivors, None), None);
-        assert!(losses(&survivors, Some(3)).contains("up to revision 9, which a2 has"));
+        assert!(losses(&survivors, 3).contains("up to revision 9, which a2 has"));
     }
 }

@@ -81,7 +81,7 @@ impl KnownStore {
 }
 
 async fn ask(config: &EtcdConfig) -> Option<Seen> {
-    let status = super::client(config).await.ok()?.status().await.ok()?;
+    let status = super::member_client(config).await.ok()?.status().await.ok()?;
     Some(Seen { store_id: status.header()?.cluster_id(), has_leader: status.leader() != 0 })
 }
 

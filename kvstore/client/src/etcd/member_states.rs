@@ -6,7 +6,7 @@ use etcd_client::ResponseHeader;
 use futures_util::future::{join_all, select_ok};
 use tokio::time::timeout;
 
-use super::{client, known_endpoints};
+use super::{client, known_endpoints, member_client};
 use crate::{Address, EtcdConfig, HostAlias};
 
 /// Among the errors in the status of a member of our store.
@@ -56,8 +56,9 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let urls = config.endpoints.iter().chain(learned.filter(|url| is_learning && !config.endpoints.contains(url)));
     let places: Vec<_> =
         urls.flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))).collect();
-    let ask =
-        async |place| timeout(limit, async { client(place).await.ok()?.status().await.ok() }).await.ok().flatten();
+    let ask = async |place| {
+        timeout(limit, async { member_client(place).await.ok()?.status().await.ok() }).await.ok().flatten()
+    };
     let answers = places.iter().zip(join_all(places.iter().map(ask)).await);
     let store_of = |header: Option<&ResponseHeader>| header.map(ResponseHeader::cluster_id);
     let (answers, strangers): (Vec<_>, Vec<_>) = answers

@@ -34,6 +34,13 @@ pub(super) struct Services {
     synced_at: Mutex<Option<Instant>>,
 }
 
+/// Whether a member without a leader is to refuse every request at once.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leader {
+    Required,
+    Optional,
+}
+
 /// A request without an answer. Dropping it means that its caller has given up.
 struct Unanswered<'a>(&'a Services, &'a Arc<Parts>, Instant);
 
@@ -99,8 +106,9 @@ impl Services {
         if let Some(parts) = self.parts.lock().clone() {
             return Ok(parts);
         }
-        let client =
-            log_in(&self.connector, self.user.clone(), LowMemoryWatch::channel).await.map_err(convert::cause)?;
+        let client = log_in(&self.connector, self.user.clone(), Leader::Required, LowMemoryWatch::channel)
+            .await
+            .map_err(convert::cause)?;
         let parts = Arc::new(Parts {
             kv: client.kv_client().max_decoding_message_size(MAX_MESSAGE),
             watch: client.watch_client().max_decoding_message_size(MAX_MESSAGE),
@@ -153,9 +161,10 @@ impl Drop for Unanswered<'_> {
 pub(super) async fn log_in(
     connector: &Connector,
     user: Option<(String, String)>,
+    leader: Leader,
     form: fn(Channel) -> etcd_client::Channel,
 ) -> Result<Client, etcd_client::Error> {
-    let options = ConnectOptions::new().with_require_leader(true).with_auto_token_refresh(true);
+    let options = ConnectOptions::new().with_require_leader(leader == Leader::Required).with_auto_token_refresh(true);
     let channel = || form(connector.channel());
     let Some((name, password)) = user else { return Client::from_channel(channel(), Some(options)).await };
     match Client::from_channel(channel(), Some(options.clone().with_user(name, password))).await {

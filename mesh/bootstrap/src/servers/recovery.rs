@@ -37,8 +37,8 @@ pub struct Answering {
     pub revision: i64,
     /// Whether its store works.
     pub has_leader: bool,
-    /// The names of its store's members, if it tells them.
-    pub members: Option<Vec<String>>,
+    /// The names of its store's members.
+    pub members: Vec<String>,
 }
 
 /// Asks each member that this server has heard of.
@@ -56,10 +56,10 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
     for host in known_hosts(layout)? {
         let (config, is_own) = (only_at(&root, &host), host.parse().is_ok_and(|ip| own.contains(&ip)));
         asking.spawn(timeout(ASKING, async move {
-            let mut store = kvstore::etcd_client(&config).await.ok()?;
+            let mut store = kvstore::member_client(&config).await.ok()?;
             let status = store.status().await.ok()?;
-            let list = store.member_list().await.ok();
-            let members = list.map(|list| list.members().iter().map(|member| member.name().to_owned()).collect());
+            let list = store.member_list().await.ok()?;
+            let members = list.members().iter().map(|member| member.name().to_owned()).collect();
             let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
             Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0, members })
         }));

@@ -23,7 +23,7 @@ pub(super) async fn ask(client: &EtcdConfig, members: &Members) -> Vec<Answer> {
     let serving = members.iter().filter_map(|(node, member)| Some((node, member.serving_address()?)));
     let asking = serving.map(|(node, address)| {
         tokio::time::timeout(TIMEOUT, async move {
-            let status = kvstore::etcd_client(&at(client, vec![address])).await.ok()?.status().await.ok()?;
+            let status = kvstore::member_client(&at(client, vec![address])).await.ok()?.status().await.ok()?;
             let header = status.header()?;
             let (cluster_id, member_id, revision) = (header.cluster_id(), header.member_id(), header.revision());
             Some(Answer { node: node.clone(), cluster_id, member_id, revision })
