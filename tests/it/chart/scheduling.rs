@@ -42,6 +42,21 @@ fn every_container_takes_resources_from_a_value() {
     });
 }
 
+/// Karpenter evicts no pod that tolerates its taint, and replaces no node with a pod that objects.
+#[test]
+fn an_evictable_store_tolerates_only_what_its_placer_does() {
+    with_helm(|| {
+        let objects = Objects::of("store.evictable=true");
+        let pod = &objects.get("Deployment", "causeway-store")["spec"]["template"];
+        assert!(pod["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"].is_null());
+        let args = objects.container("placer")["args"].to_string();
+        assert!(args.contains("--only-harmless-taints"));
+        for toleration in pod["spec"]["tolerations"].as_array().unwrap() {
+            assert!(args.contains(&format!("--harmless-taint={}\"", toleration["key"].as_str().unwrap())));
+        }
+    });
+}
+
 #[test]
 fn budgets_are_made_and_the_autoscaler_may_evict_what_runs_anywhere() {
     with_helm(|| {

@@ -1,6 +1,7 @@
 //! The chart's store finds nodes for its members, replaces those that are lost, and its clients find them.
 
 pub(super) mod pod;
+mod snapshots;
 mod users;
 
 use std::time::Duration;
@@ -54,6 +55,11 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         let mut placer = c.start_placer()?;
         let mut pods = machines.iter().map(|it| it.start_store().map(Some)).collect::<Result<Vec<_>>>()?;
         has_voters(cluster, &[b])?;
+        wait_until("the placer says why there is only one member", SETTLE, || {
+            let notes = cluster.api.get(&format!("{CORE}/{RECORD}"))?["metadata"]["annotations"].take();
+            ensure!(notes["causeway/shortfall"].as_str().is_some_and(|why| why.contains("1 of 3")), "{notes}");
+            Ok(())
+        })?;
 
         // Until a cloud controller has run, a Node may have none of its machine's addresses.
         testbed::run(c.netns, &["ip", "route", "replace", "default", "via", &a.address.to_string()])?;
@@ -131,7 +137,13 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         drop(placer);
         empty_the_record(cluster)?;
         placer = c.start_placer()?;
+        wait_until("the old member founds the store again", SETTLE, || {
+            ensure!(members(cluster)?[a.name].is_object());
+            Ok(())
+        })?;
         pods[1] = Some(b.start_store()?);
+        a.in_store_pod("hand-over-store", "")?;
+        ensure!(members(cluster)?[a.name].is_null(), "a drain ends the only member before another has its data");
         has_voters(cluster, &[b])?;
 
         // The store grows again, at the default port, and by a placer that is not root.
@@ -139,7 +151,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         cordon(false)?;
         cluster.install(users::PER_NODE)?;
         pods.clear();
-        let _pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
+        let mut pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
         let _placer = c.start_placer()?;
         has_voters(cluster, &[a, b, c])?;
         ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
@@ -153,6 +165,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         replace("--peer-port=12380", "--peer-port=12390")?;
         ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
         replace("--peer-port=12390", "--peer-port=12380")?;
+        snapshots::a_restore_leaves_one_store(cluster, [a, b, c], &mut pods).context("snapshots")?;
         users::each_node_has_its_own(cluster, [a, b, c]).context("users")
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))

@@ -153,6 +153,20 @@ impl<'a> Machine<'a> {
         )
     }
 
+    /// Runs `causeway` with these words on this machine, as a shell would.
+    pub(super) fn causeway(&self, words: &str) -> Result<String> {
+        let line = format!("{} {}", Binaries::beside_us()?.causeway.display(), self.moved(words));
+        testbed::run(self.netns, &["env", &format!("K8S_NODE_NAME={}", self.name), "sh", "-c", &line])
+    }
+
+    /// Runs `causeway chart` with the rights of the store's pod.
+    pub(super) fn in_store_pod(&self, command: &str, more: &str) -> Result<String> {
+        let kubeconfig = self.cluster.api.kubeconfig(STORE);
+        self.causeway(&format!(
+            "chart {command} kube-system causeway-store-address --k8s-kubeconfig-path={kubeconfig} {more}"
+        ))
+    }
+
     pub(super) fn print_logs(&self) {
         for name in ["causeway-store.log", "causeway-store-placer.log"] {
             println!("{} {name}\n{}", self.name, fs::read_to_string(self.home.join(name)).unwrap_or_default());
