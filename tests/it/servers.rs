@@ -1,5 +1,6 @@
 //! Plain hosts with three servers, by the commands of `docs/store-members.md`.
 
+mod administrator;
 mod own_etcd;
 mod recovery;
 
@@ -81,6 +82,9 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
     }
     says(a2, "cat /mnt/ping", |ping| ping.contains("600 packets transmitted, 600 received"))?;
     says(a2, "causeway status; true", |status| status.contains("a1 does not answer") && status.contains(" leads"))?;
+    says(hosts.host("a4")?, "causeway status | grep ^KVStore || true", |line| {
+        line.contains("has-quorum=true: https://") && !line.contains("192.168.50.31")
+    })?;
     // Its files name only the lost server.
     hosts.host("a4")?.run("systemctl restart causeway-agent")?;
     says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))

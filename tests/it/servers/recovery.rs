@@ -13,6 +13,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .stage("a cluster", begin)
         .stage("three servers", grow)
         .stage("a working store", a_working_store_is_left_alone)
+        .stage("later writes", the_server_with_the_latest_writes_is_named)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
         .stage("a restore while the others are off", servers_that_were_off_stop_their_members)
@@ -39,6 +40,17 @@ fn a_working_store_is_left_alone(hosts: &Hosts) -> Result<()> {
     refuses(a3, "causeway recover --force --address 192.0.2.1", "already")?;
     a3.run("systemctl start causeway-store; causeway status --brief --wait")?;
     has_value(a3, "later")
+}
+
+/// Regression: a member without a leader was taken for one that does not answer.
+fn the_server_with_the_latest_writes_is_named(hosts: &Hosts) -> Result<()> {
+    let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    a3.run("systemctl stop causeway-store")?;
+    wait_until("the others take a write", WITHIN, || a1.run("causeway kvstore set --key k --value latest"))?;
+    hosts.host("a2")?.run("systemctl stop causeway-store")?;
+    says(a3, "causeway recover --dry-run || true", |said| said.contains("the member at 192.168.50.31 has revision"))?;
+    hosts.host("a2")?.run("systemctl start causeway-store")?;
+    a3.run("systemctl start causeway-store; causeway status --brief --wait").map(drop)
 }
 
 /// rancher/rke2#2857. Regression: the restored member was a second store, and clients took either.
@@ -88,6 +100,11 @@ fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
     refuses(a2, "causeway up --address 192.168.50.42", "causeway recover --address 192.168.50.42")?;
     a2.run("causeway recover --address 192.168.50.42 >/mnt/join")?;
     has_value(a2, "saved")?;
+    // Regression: they called the old address, and went on as a second store.
+    for host in [hosts.host("a1")?, hosts.host("a3")?] {
+        host.run("ip link set eth0 up; systemctl start causeway-store || true")?;
+        says(host, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
+    }
     a4.run("$(cat /mnt/join)")?;
     says(a4, &format!("{} || true", add_pod("moved")), |added| added.contains("10.3.1."))
 }
