@@ -4,17 +4,19 @@ mod control_plane;
 mod large_namespace;
 mod machines;
 mod random_faults;
+mod store_data;
 mod store_members;
 
 use super::proofs::Step;
 
-pub(super) const SCENARIOS: [Step; 8] = [
+pub(super) const SCENARIOS: [Step; 9] = [
     ("api-server-down", control_plane::api_server_down),
     ("webhook-hangs", control_plane::webhook_hangs),
     ("crds-missing", control_plane::crds_missing),
     ("clocks-apart", machines::clocks_apart),
     ("disk-full", machines::disk_full),
     ("node-replaced", machines::node_replaced),
+    ("store-data-kept", store_data::outlives_its_nodes),
     ("store-members-lost", store_members::each_is_lost),
     ("namespace-deleted", large_namespace::deleted),
 ];

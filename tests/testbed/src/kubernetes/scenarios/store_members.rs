@@ -68,7 +68,7 @@ pub(super) fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
     Node::start(plan, &stage.plan.dir, &stage.east.api, &mut stage.ledger)
 }
 
-fn lose(stage: &Stage, machine: &mut Node) -> Result<()> {
+pub(super) fn lose(stage: &Stage, machine: &mut Node) -> Result<()> {
     Network::attach(&stage.plan)?.set_port(&machine.plan.uplink, false)?;
     machine.process.kill()
 }
@@ -96,21 +96,22 @@ fn one_drain_at_a_time(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> 
 }
 
 /// Waits until these machines have the only pods and members of the store, with the data that it had at the beginning.
-fn has_voters(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> {
-    wait_until("the store has three voters", 2 * SETTLE, || {
+pub(super) fn has_voters(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> {
+    let count = machines.len();
+    wait_until("each machine has a voter", 2 * SETTLE, || {
         for machine in machines {
             let list = kvstore(east, Some(machine), "member list")?;
             let votes = |it: &Node| list.lines().any(|line| line.contains(&it.plan.name) && line.ends_with("false"));
-            ensure!(list.lines().count() == 3 && machines.iter().all(votes), "{list}");
+            ensure!(list.lines().count() == count && machines.iter().all(votes), "{list}");
             ensure!(kvstore(east, Some(machine), "get before")?.contains("kept"), "the data is lost");
         }
         let pods = east.kubectl("-n kube-system get pods -l k8s-app=causeway-store --no-headers")?;
-        ensure!(pods.lines().count() == 3 && pods.matches("2/2").count() == 3, "{pods}");
+        ensure!(pods.lines().count() == count && pods.matches("2/2").count() == count, "{pods}");
         Ok(())
     })
 }
 
-fn kvstore(east: &Cluster, machine: Option<&Node>, command: &str) -> Result<String> {
+pub(super) fn kvstore(east: &Cluster, machine: Option<&Node>, command: &str) -> Result<String> {
     let on = machine.map(|it| format!("--field-selector=spec.nodeName={}", it.plan.name)).unwrap_or_default();
     let pod = east.kubectl(&format!("-n kube-system get pods -l k8s-app=causeway-store -o name {on}"))?;
     east.kubectl(&format!("-n kube-system exec {pod} -c users -- causeway kvstore {command}"))
