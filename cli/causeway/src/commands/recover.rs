@@ -48,6 +48,7 @@ pub(super) struct Recovery {
     cluster_ids: Vec<u64>,
     /// The peer URLs of members that will not find the new store by themselves.
     to_tell: Vec<String>,
+    replaces_working_store: bool,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -67,8 +68,30 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         eprintln!("nothing is changed");
         return Ok(ExitCode::SUCCESS);
     }
+    let must_wait = recovery.replaces_working_store;
     recovery.carry_out()?;
-    super::up::set_up(&args.host, &options).await
+    let started = super::up::set_up(&args.host, &options).await?;
+    if must_wait {
+        wait_for_former_members(&layout).await?;
+    }
+    Ok(started)
+}
+
+/// They stop when they next call this member. Until then they would acknowledge writes that are lost.
+async fn wait_for_former_members(layout: &Layout) -> Result<()> {
+    let began = runtime::now();
+    loop {
+        let members = bootstrap::ask_members(layout).await?;
+        let own = members.iter().find(|member| member.is_own).map(|member| member.cluster_id);
+        match members.iter().find(|member| member.has_leader && own.is_some_and(|own| own != member.cluster_id)) {
+            None => return Ok(()),
+            Some(Answering { host, .. }) if runtime::now() - began > 3 * ELECTION => bail!(
+                "the store is recovered, but the former one still works on {host}, which does not reach this server's TCP port \
+                 2380. Run `systemctl disable --now {UNIT}` on the other servers"
+            ),
+            Some(_) => runtime::sleep(ELECTION / 20).await,
+        }
+    }
 }
 
 // === impl Recovery ===
@@ -118,7 +141,8 @@ impl Recovery {
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
         let to_tell = if options.address.is_some() { bootstrap::other_peer_urls(layout)? } else { Vec::new() };
-        Ok(Self { data, snapshot, cluster_ids, to_tell })
+        let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
+        Ok(Self { data, snapshot, cluster_ids, to_tell, replaces_working_store })
     }
 
     /// Leaves the store stopped, unless it fails.

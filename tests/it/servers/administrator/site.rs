@@ -94,6 +94,7 @@ impl<'a> Site<'a> {
         self.written += 1;
         let key = format!("{KEYS}{:05}", self.written);
         if let Ok(answer) = self.etcdctl(server, &format!("put {key} {key}")) {
+            println!("{key} is acknowledged by {}: {}", SERVERS[server], answer["header"]);
             self.owed.push((key, answer["header"]["revision"].as_i64().context("a put has a revision")?));
         }
         Ok(())
