@@ -75,16 +75,26 @@ fn alarm_comes_back_while_there_is_no_room() {
 fn checkpoint_without_room_refuses_puts_before_the_log_has_none() {
     let fake = FaultyFiles::new(3);
     let store = Running::start(&fake).unwrap();
-    for number in 0..400 {
+    for number in 0..1_200 {
         store.put(&format!("k{number:05}"), &[1; 1_000]).unwrap();
     }
+    // So that no checkpoint of these writes is under way.
+    store.stop().unwrap();
     let before = fake.room();
-    // Enough for the log until the next checkpoint is due, but not for that.
-    fake.leave_room(38 * SEGMENT);
-    let refused = (0..MANY).find_map(|number| store.put(&format!("k{:05}", number % 400), &[2; 1_000]).err());
-    assert_eq!(refused, Some(Failure::NoSpace));
-    assert!(fake.room() >= SEGMENT, "{} bytes: the log itself ran out of room", fake.room());
-    assert_eq!(store.all().len(), 400);
+    // The next checkpoint is due within 31 segments, and needs 38.
+    fake.leave_room(36 * SEGMENT);
+    let store = Running::start(&fake).unwrap();
+    // These make only the log grow.
+    while fake.room() >= 3 * SEGMENT && store.alarm(AlarmAction::Get).is_empty() {
+        store.ask(delete(&"x".repeat(1_000))).unwrap();
+    }
+    let began = std::time::Instant::now();
+    while store.alarm(AlarmAction::Get).is_empty() || fake.room() < SEGMENT {
+        assert!(began.elapsed().as_secs() < 10, "no alarm while the log has room; {} bytes are left", fake.room());
+        std::thread::sleep(std::time::Duration::from_millis(1));
+    }
+    assert_eq!(store.put("more", b"x").unwrap_err(), Failure::NoSpace);
+    assert_eq!(store.all().len(), 1_200);
     fake.leave_room(before);
     store.alarm(AlarmAction::Deactivate);
     store.put("more", b"x").unwrap();
