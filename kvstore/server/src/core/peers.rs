@@ -202,8 +202,10 @@ impl Core {
         // A follower that loads a snapshot needs all that was written meanwhile, or it would never catch up.
         let needed = needed.chain(self.transfers.oldest_index()).min().unwrap_or(applied);
         let spare = if self.state.members.is_alone() { 0 } else { self.options.catch_up_entries };
+        // Every member tells every other what it has for good, so a follower keeps nothing for its time as leader either.
+        let everywhere = self.others().map(|id| self.known_progress(id).index).min().unwrap_or(applied);
         // Without the first entry a new member starts from a snapshot, which tells it the members.
-        let unneeded = needed.min(applied.saturating_sub(spare)).max(1);
+        let unneeded = needed.min(applied.saturating_sub(spare).max(everywhere)).max(1);
         let (log, usual_bytes) = (self.consensus.log_mut(), self.options.log_bytes);
         log.shrink(unneeded.min(applied), 0);
         let backlog = self.transfers.backlog(if needed < applied { log.bytes() } else { 0 }, usual_bytes);

@@ -3,7 +3,7 @@
 //! Each piece is stored in the smallest size class that fits. A freed slot is reused for the next piece of similar
 //! length, and nothing ever moves. Pieces above the largest class get their own allocation.
 
-/// Location of a piece. The owner keeps the length.
+/// Location of a piece: its class, its length unless it has an allocation of its own, and its slot.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Handle(u64);
 
@@ -13,6 +13,7 @@ const LARGEST: usize = 32 << 10;
 /// Large enough for many small slots, and small enough that a class with a single piece costs little.
 const CHUNK: usize = 64 << 10;
 const CLASS_SHIFT: u32 = 56;
+const LEN_SHIFT: u32 = 40;
 const OWN: u8 = u8::MAX;
 
 #[derive(Debug)]
@@ -62,17 +63,17 @@ impl BytesSlab {
         }
         let (slot, place) = self.classes[usize::from(class)].take();
         place[..piece.len()].copy_from_slice(piece);
-        Handle(u64::from(class) << CLASS_SHIFT | slot)
+        Handle(u64::from(class) << CLASS_SHIFT | (piece.len() as u64) << LEN_SHIFT | slot)
     }
 
-    pub(crate) fn get(&self, handle: Handle, len: u32) -> &[u8] {
+    pub(crate) fn get(&self, handle: Handle) -> &[u8] {
         let (class, slot) = handle.parts();
         if class == OWN {
             return &self.own[slot as usize];
         }
         let class = &self.classes[usize::from(class)];
         let start = slot as usize % class.per_chunk * class.size;
-        &class.chunks[slot as usize / class.per_chunk][start..start + len as usize]
+        &class.chunks[slot as usize / class.per_chunk][start..start + handle.len()]
     }
 
     pub(crate) fn remove(&mut self, handle: Handle) {
@@ -117,7 +118,11 @@ impl Class {
 
 impl Handle {
     fn parts(self) -> (u8, u64) {
-        ((self.0 >> CLASS_SHIFT) as u8, self.0 & ((1 << CLASS_SHIFT) - 1))
+        ((self.0 >> CLASS_SHIFT) as u8, self.0 & ((1 << LEN_SHIFT) - 1))
+    }
+
+    fn len(self) -> usize {
+        usize::from((self.0 >> LEN_SHIFT) as u16)
     }
 }
 
@@ -133,7 +138,7 @@ mod tests {
         for _ in 0..2 {
             let handles: Vec<Handle> = lengths.iter().map(|len| slab.insert(&piece(*len))).collect();
             for (len, handle) in lengths.iter().zip(&handles) {
-                assert_eq!(slab.get(*handle, *len as u32), piece(*len), "length {len}");
+                assert_eq!(slab.get(*handle), piece(*len), "length {len}");
             }
             handles.into_iter().for_each(|handle| slab.remove(handle));
         }

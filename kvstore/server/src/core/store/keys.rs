@@ -5,13 +5,15 @@ use super::{
     bytes_slab::{BytesSlab, Handle},
 };
 
+/// What a key counts beside its name. Members of all releases must agree on it, since the quota depends on it.
+const ACCOUNTED_BYTES: u64 = 30;
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct KeyId(pub(crate) u32);
 
 #[derive(Debug)]
 struct Row {
     name: Handle,
-    len: u32,
     newest: u32,
     live: bool,
 }
@@ -31,7 +33,7 @@ impl Keys {
 
     pub(crate) fn insert(&mut self, key: &[u8], newest: u32, live: bool) -> KeyId {
         let name = self.names.insert(key);
-        KeyId(self.rows.insert(Row { name, len: key.len() as u32, newest, live }))
+        KeyId(self.rows.insert(Row { name, newest, live }))
     }
 
     pub(crate) fn remove(&mut self, id: KeyId) {
@@ -40,8 +42,7 @@ impl Keys {
     }
 
     pub(crate) fn name(&self, id: KeyId) -> &[u8] {
-        let row = self.rows.get(id.0);
-        self.names.get(row.name, row.len)
+        self.names.get(self.rows.get(id.0).name)
     }
 
     /// The newest version, in [`Versions`](super::versions::Versions).
@@ -61,6 +62,6 @@ impl Keys {
 
     /// Accounted bytes for a key, including its entry in the index.
     pub(crate) fn cost(&self, key: &[u8]) -> u64 {
-        self.names.cost(key.len()) + (size_of::<Row>() + size_of::<KeyId>() * 3 / 2) as u64
+        self.names.cost(key.len()) + ACCOUNTED_BYTES
     }
 }

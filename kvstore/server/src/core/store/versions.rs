@@ -10,6 +10,10 @@ use super::{
 
 /// The end of a chain of versions.
 pub(crate) const NONE: u32 = u32::MAX;
+/// What a version counts beside its value. Members of all releases must agree on it, since the quota depends on it.
+const ACCOUNTED_BYTES: u64 = 80;
+/// Changes at the end of the log that a search looks at first.
+const RECENT: usize = 32;
 
 /// One write of a key. A key is written at most once per revision.
 #[derive(Debug, Clone, Copy)]
@@ -23,7 +27,6 @@ pub(crate) struct Version {
     pub(crate) version: i64,
     pub(crate) lease: i64,
     value: Handle,
-    value_len: u32,
     pub(crate) older: u32,
     pub(crate) newer: u32,
 }
@@ -45,8 +48,8 @@ pub(crate) struct NewVersion<'a> {
 pub(crate) struct Versions {
     rows: Arena<Version>,
     values: BytesSlab,
-    /// Revision and version number of each change since the compact revision.
-    log: VecDeque<(i64, u32)>,
+    /// The version of each change since the compact revision.
+    log: VecDeque<u32>,
 }
 
 // === impl Version ===
@@ -75,7 +78,6 @@ impl Versions {
             version: new_version.version,
             lease: new_version.lease,
             value,
-            value_len: new_version.value.len() as u32,
             older: new_version.older,
             newer: NONE,
         });
@@ -83,7 +85,7 @@ impl Versions {
             self.rows.get_mut(new_version.older).newer = number;
         }
         if logged {
-            self.log.push_back((new_version.revision, number));
+            self.log.push_back(number);
         }
         number
     }
@@ -93,7 +95,7 @@ impl Versions {
     }
 
     pub(crate) fn value(&self, version: &Version) -> &[u8] {
-        self.values.get(version.value, version.value_len)
+        self.values.get(version.value)
     }
 
     /// Removes a version from its chain.
@@ -124,16 +126,18 @@ impl Versions {
 
     /// Changes since a revision, inclusive, in order.
     pub(crate) fn since(&self, revision: i64) -> impl DoubleEndedIterator<Item = u32> + ExactSizeIterator + '_ {
-        let start = self.log.partition_point(|(at, _)| *at < revision);
-        self.log.range(start..).map(|(_, number)| *number)
+        self.log.range(self.logged_before(revision)..).copied()
     }
 
     pub(crate) fn logged_before(&self, revision: i64) -> usize {
-        self.log.partition_point(|(at, _)| *at < revision)
+        // Watches mostly ask for the last few changes, whose rows are still in the processor's cache.
+        let is_before = |number: &u32| self.rows.get(*number).revision < revision;
+        let recent = self.log.iter().rev().take(RECENT).position(is_before);
+        recent.map_or_else(|| self.log.partition_point(is_before), |later| self.log.len() - later)
     }
 
     pub(crate) fn oldest_logged(&self) -> Option<(i64, u32)> {
-        self.log.front().copied()
+        self.log.front().map(|number| (self.rows.get(*number).revision, *number))
     }
 
     pub(crate) fn forget_oldest(&mut self) {
@@ -143,11 +147,11 @@ impl Versions {
     /// Sorts the log after an import, which adds versions in key order.
     pub(crate) fn sort_log(&mut self) {
         let rows = &self.rows;
-        self.log.make_contiguous().sort_unstable_by_key(|(revision, number)| (*revision, rows.get(*number).sub));
+        self.log.make_contiguous().sort_by_cached_key(|number| (rows.get(*number).revision, rows.get(*number).sub));
     }
 
     /// Accounted bytes of a version with a value of this length.
     pub(crate) fn cost(&self, value: usize) -> u64 {
-        self.values.cost(value) + (size_of::<Version>() + size_of::<(i64, u32)>()) as u64
+        self.values.cost(value) + ACCOUNTED_BYTES
     }
 }
