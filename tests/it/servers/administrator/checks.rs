@@ -52,7 +52,7 @@ pub(super) fn all_is_well(site: &mut Site<'_>) -> Result<()> {
     let owed = site.settled.iter().chain(site.owed.iter().map(|(key, _)| key));
     let missing: Vec<_> = owed.filter(|key| !keys.contains(*key)).collect();
     ensure!(missing.is_empty(), "acknowledged writes are lost without a word: {missing:?}");
-    let pod = format!("pod{}", keys.last().context("there is no key")?.replace("written/", ""));
+    let pod = format!("pod{}", site.written);
     let start = format!("{} >/dev/null; causeway endpoint delete {pod}", add_pod(&pod));
     wait_until("a pod with new labels starts", WITHIN, || site.hosts.host("a4")?.run(&start))?;
     (site.settled, site.owed) = (keys, Vec::new());

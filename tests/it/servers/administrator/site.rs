@@ -22,7 +22,8 @@ pub(super) struct Site<'a> {
     pub(super) owed: Vec<(String, i64)>,
     /// The server of the last recovery in this sequence.
     pub(super) recovered: Option<usize>,
-    written: usize,
+    /// The number of writes that were tried.
+    pub(super) written: usize,
 }
 
 #[derive(Default)]
