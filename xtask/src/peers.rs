@@ -14,7 +14,7 @@ use anyhow::{Context, Result, bail};
 use crate::repo;
 
 /// The oldest version of Go that can build the modules.
-const GO: (u32, u32) = (1, 26);
+const GO: (u32, u32) = (1, 27);
 
 /// A binary, the folder below `tests/interop/` that pins its version, and its Go package.
 struct Peer {

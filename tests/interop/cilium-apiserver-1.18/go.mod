@@ -1,6 +1,6 @@
 module causeway/interop/cilium-apiserver-1.18
 
-go 1.26.0
+go 1.27.0
 
 require github.com/cilium/cilium v1.18.6
 

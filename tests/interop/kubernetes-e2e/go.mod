@@ -1,6 +1,9 @@
 module e2e
 
-go 1.24.0
+go 1.27.0
+
+// The settings with which Kubernetes 1.34 is released.
+godebug default=go1.24
 
 require (
 	github.com/coredns/coredns v1.13.2

@@ -7,7 +7,7 @@ use crate::{peers, repo};
 
 pub(super) fn run() -> Result<Vec<Figure>> {
     if peers::build()? == peers::Peers::NoGo {
-        bail!("the peers are Cilium's packages and etcd 3.6, which are built with Go 1.26");
+        bail!("the peers are Cilium's packages and etcd 3.6, which are built with Go 1.27");
     }
     let variables = [
         ("CAUSEWAY_BENCH_CAUSEWAY", repo::target().join("release/causeway")),

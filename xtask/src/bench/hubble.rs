@@ -8,7 +8,7 @@ use crate::peers;
 pub(super) fn run() -> Result<Vec<Figure>> {
     let (parser, relay) = ("hubble-parser", "hubble-relay");
     if peers::build_these(&[parser, relay])? == peers::Peers::NoGo {
-        bail!("the peers are Cilium's parser and relay, which are built with Go 1.26");
+        bail!("the peers are Cilium's parser and relay, which are built with Go 1.27");
     }
     let variables = [
         ("CAUSEWAY_BENCH_HUBBLE_PARSER", peers::binary(parser)),

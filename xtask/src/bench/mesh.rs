@@ -19,7 +19,7 @@ fn rows(which: &str) -> Result<Vec<Figure>> {
     let (etcd, kvstoremesh) = ("etcd-3.6.16", "clustermesh-apiserver");
     let needed: &[&str] = if which.is_empty() { &[etcd, kvstoremesh] } else { &[etcd] };
     if peers::build_these(needed)? == peers::Peers::NoGo {
-        bail!("the peers are Cilium's kvstoremesh and etcd 3.6, which are built with Go 1.26");
+        bail!("the peers are Cilium's kvstoremesh and etcd 3.6, which are built with Go 1.27");
     }
     let variables = [
         ("CAUSEWAY_BENCH_CAUSEWAY", repo::target().join("release/causeway")),

@@ -7,7 +7,7 @@ use crate::peers;
 
 pub(super) fn run() -> Result<Vec<Figure>> {
     if peers::build_these(&["interop-cilium"])? == peers::Peers::NoGo {
-        bail!("the peer is Cilium's policy package, which is built with Go 1.26");
+        bail!("the peer is Cilium's policy package, which is built with Go 1.27");
     }
     binary::run_with("policy", &[("CAUSEWAY_BENCH_CILIUM", peers::binary("interop-cilium"))])
 }

@@ -20,7 +20,7 @@ pub(super) fn run() -> Result<Vec<Figure>> {
 
 fn large_cluster() -> Result<Vec<Figure>> {
     if peers::build_these(&["etcd-3.7"])? == peers::Peers::NoGo {
-        bail!("the peer is etcd 3.7, which is built with Go 1.26");
+        bail!("the peer is etcd 3.7, which is built with Go 1.27");
     }
     // The test bed starts the first `etcd` of the search path.
     let folder = repo::target().join("bench/etcd-3.7");

@@ -7,7 +7,7 @@ use crate::{peers, repo};
 
 pub(super) fn run() -> Result<Vec<Figure>> {
     if peers::build_these(&["etcd-3.6.16", "etcd-3.7"])? == peers::Peers::NoGo {
-        bail!("the peer is etcd 3.6, which is built with Go 1.26");
+        bail!("the peer is etcd 3.6, which is built with Go 1.27");
     }
     let ours = repo::target().join("release/causeway");
     let variables = [
