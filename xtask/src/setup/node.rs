@@ -8,9 +8,9 @@ use anyhow::{Context, Result};
 
 use crate::repo;
 
-pub(crate) const NO_NODE: &str = "Hubble's page needs Node 20 or newer with npm: install them, or micromamba";
-const OLDEST: u32 = 20;
-const PACKAGE: &str = "nodejs=22";
+pub(crate) const NO_NODE: &str = "Hubble's page needs Node 26 or newer with npm: install them, or micromamba";
+const OLDEST: u32 = 26;
+const PACKAGE: &str = "nodejs=26";
 
 /// A `PATH` that has Node and npm; none if they are missing and cannot be installed.
 pub(crate) fn find() -> Result<Option<OsString>> {
