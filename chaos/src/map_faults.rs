@@ -37,7 +37,7 @@ pub(crate) fn set_identity(bpf_root: &Path, ip: Ipv4Addr, identity: u32) -> Resu
         if endpoint.addr4.to_ne_bytes() == ip.octets() {
             let own = std::mem::replace(&mut endpoint.identity, identity);
             let value: [u8; size_of::<Endpoint>()] = endpoint.as_bytes().try_into().context("a row has its size")?;
-            map.insert(key, value, 0).context("write an interface's row")?;
+            map.insert(&key, &value, 0).context("write an interface's row")?;
             return Ok(own);
         }
     }
@@ -61,7 +61,7 @@ fn open<const N: usize>(bpf_root: &Path, spec: &MapSpec) -> Result<Rows<N>> {
 
 impl<const N: usize> RemovedRow<N> {
     pub(crate) fn put_back(mut self) -> Result<()> {
-        self.map.insert(self.key, self.value, 0).context("put a row back")
+        self.map.insert(&self.key, &self.value, 0).context("put a row back")
     }
 }
 
@@ -74,5 +74,5 @@ pub(crate) fn empty_flow_cache(bpf_root: &Path) -> Result<()> {
     for index in [Generation::EVERYTHING, Generation::CHANGES].map(Generation::index) {
         counters[index] = counters[index].wrapping_add(1);
     }
-    Ok(map.set(0, counters, 0)?)
+    Ok(map.set(0, &counters, 0)?)
 }

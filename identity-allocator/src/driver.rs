@@ -114,7 +114,7 @@ pub async fn run(inputs: Inputs) {
         while out.len() < AT_ONCE && !due.is_empty() {
             out.push(attempt_all(&inputs, batch::next(&mut due)));
         }
-        let timeout = [core.poll_timeout(), Some(save_at).filter(|_| core.held_version() != saved)];
+        let timeout = [core.poll_timeout(), (core.held_version() != saved).then_some(save_at)];
         let timeout = timeout.into_iter().flatten().min();
         tokio::select! {
             Some(answered) = out.next() => {

@@ -1,5 +1,4 @@
 //! `causeway certificates` on a directory, judged by an API server that uses the files and by Cilium's client.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::path::Path;
 use std::process::Command;

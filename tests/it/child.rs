@@ -1,5 +1,4 @@
 //! A process of a test that has no mesh. In a mesh, `Mesh::spawn` starts one.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::ops::{Deref, DerefMut};
 use std::path::Path;

@@ -1,5 +1,4 @@
 //! Runs the commands of `docs/clustermesh.md` as written, except that ports are replaced by free ones.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::path::Path;
 use std::process::Command;

@@ -1,5 +1,4 @@
 //! Tests what strangers can see or do if they reach a process's ports, files or terminal.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod files;
 mod ports;

@@ -1,6 +1,5 @@
 //! Runs a real kube-apiserver on the embedded store. Objects are created, watched, listed in pages and updated while
 //! the store, or its leader, is killed and restarted. Nothing may be lost.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::io::{BufRead, BufReader};
 use std::path::Path;

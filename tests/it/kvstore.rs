@@ -1,5 +1,4 @@
 //! Tests the embedded store as an operator uses it: options, tools, errors and recovery after a crash.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod members;
 

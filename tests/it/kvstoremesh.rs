@@ -1,7 +1,6 @@
 //! Tests Cilium's kvstoremesh and ours between two embedded stores, over TLS and with the users and roles of
 //! `etcdinit`. They must write the same copy that Cilium's kvstoremesh wrote between two etcd servers, and must not be
 //! able to read more than they are permitted. `cargo xtask interop` builds Cilium's program, which takes minutes.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod ours;
 

@@ -1,5 +1,4 @@
 //! Compares `docs/metrics.md` with the code, and with the metrics that processes serve.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};

@@ -1,5 +1,4 @@
 //! Migrates from etcd to the embedded store and back, while clients are writing.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeMap;
 use std::io::{BufRead, BufReader};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use etcd_client::{Client, EventType, LeaseGrantOptions, WatchOptions};
 use lazy_fs::LazyFs;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 use testbed::Binaries;
 
 use crate::child::Child;

@@ -3,7 +3,6 @@
 //!
 //! `tests/released/` has a folder for each release. Its README describes the files, and how to add those of the next
 //! release.
-#![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 mod archive;
 mod formats;

@@ -4,7 +4,7 @@ use std::fmt;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 
 use crate::{repo, setup};
 
@@ -95,20 +95,9 @@ impl Arch {
         setup::install_missing(&[&compiler, &format!("libc6-dev-{self}-cross"), "qemu-user"])?;
         let library = repo::output(Command::new("rustc").args(["--print=target-libdir", "--target", &self.target()]))?;
         if !Path::new(library.trim()).exists() {
-            let flags = format!("CARGO_TARGET_{}_UNKNOWN_LINUX_GNU_RUSTFLAGS", self.cpu().to_uppercase());
-            cargo.env(flags, format!("--sysroot={}/usr", self.debians_library()?.display()));
-            cargo.env("RUSTC", "/usr/bin/rustc");
+            let added = repo::run(Command::new("rustup").args(["target", "add", &self.target()]));
+            added.with_context(|| format!("install Rust's standard library for {}", self.target()))?;
         }
         Ok(cargo)
-    }
-
-    /// Rust's standard library for a toolchain without this target. It fits only Debian's compiler of the same version.
-    fn debians_library(self) -> Result<PathBuf> {
-        setup::install_missing(&["rustc-web"])?;
-        let version =
-            repo::output(Command::new("dpkg-query").args(["--show", "--showformat=${Version}", "rustc-web"]))?;
-        let tree = repo::target().join(format!("tools/rust-std-{self}-{version}"));
-        setup::debian::unpack(&tree, &DEBIAN, self, |_| Ok(vec![format!("libstd-rust-web-dev={version}")]))?;
-        Ok(tree)
     }
 }

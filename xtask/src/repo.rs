@@ -121,11 +121,12 @@ pub(crate) fn build(binaries: &[&str]) -> Result<()> {
 
 /// Whether an earlier build has built jemalloc.
 fn has_jemalloc() -> bool {
-    let built = std::fs::read_dir(target().join("debug/build")).into_iter().flatten().flatten();
-    built.map(|entry| entry.path()).any(|path| {
-        let name = path.file_name().unwrap_or_default().to_string_lossy().into_owned();
-        name.starts_with("tikv-jemalloc-sys-") && path.join("out/lib").exists()
-    })
+    entries(&target().join("debug/build/tikv-jemalloc-sys")).any(|unit| unit.join("out/lib").exists())
+}
+
+/// What is in a folder; nothing if that is missing.
+pub(crate) fn entries(folder: &Path) -> impl Iterator<Item = PathBuf> + use<> {
+    std::fs::read_dir(folder).into_iter().flatten().flatten().map(|entry| entry.path())
 }
 
 /// Runs a command and waits for it. A non-zero exit code is an error that names the command.

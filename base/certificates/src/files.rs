@@ -72,7 +72,7 @@ impl Pair {
             let (subject, version) = (leaf.subject().to_string(), leaf.version.0.saturating_add(1));
             return Err(CertificateError::Version { path: cert.to_owned(), subject, version, purpose });
         }
-        let provider = rustls::crypto::ring::default_provider();
+        let provider = crate::crypto_provider();
         let signer = provider.key_provider.load_private_key(key_der.clone_key());
         let signer = signer.map_err(|why| CertificateError::Key { path: key.to_owned(), why: why.to_string() })?;
         match rustls::sign::CertifiedKey::new(chain.clone(), signer).keys_match() {

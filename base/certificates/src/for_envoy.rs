@@ -37,7 +37,7 @@ pub fn check_pair((cert, cert_text): (&Path, &str), (key, key_text): (&Path, &st
     };
     // Private keys repeat their public part, which tells enough of those that cannot be loaded here.
     let repeats = |part: &[u8]| key_der.secret_der().windows(part.len().max(1)).any(|window| window == part);
-    let signer = rustls::crypto::ring::default_provider().key_provider.load_private_key(key_der.clone_key());
+    let signer = crate::crypto_provider().key_provider.load_private_key(key_der.clone_key());
     let is_mismatch = match signer {
         Ok(signer) => signer.public_key().is_some_and(|of_key| *of_key != *leaf.public_key().raw),
         Err(_) => !public_part.is_some_and(repeats),

@@ -25,3 +25,9 @@ pub use refusals::{Shown, name_text, names_of, subject_and_issuer, subject_of};
 
 /// Begins the common name of an authority that gives each member of a store a certificate with that member's name.
 pub const OF_NAMED_MEMBERS: &str = "members of ";
+
+/// The cryptography of every TLS connection.
+#[expect(deprecated, reason = "ring has no post-quantum key exchange, but rcgen, kube and the snapshots use it too")]
+pub fn crypto_provider() -> rustls::crypto::CryptoProvider {
+    rustls::crypto::ring::default_provider()
+}

@@ -40,7 +40,7 @@ impl Shown {
             X509Certificate::from_der(der).ok().map(|(_, one)| one.validity().not_after).filter(|end| now > *end)
         };
         roots.add_parsable_certificates(authorities.iter().filter(|der| end(der).is_none()).cloned());
-        let provider = Arc::new(rustls::crypto::ring::default_provider());
+        let provider = Arc::new(crate::crypto_provider());
         let verifier = rustls::client::WebPkiServerVerifier::builder_with_provider(Arc::new(roots), provider);
         let verifier = verifier.build().ok()?;
         let time = rustls::pki_types::UnixTime::now();

@@ -1,9 +1,10 @@
 //! Watches for changes of links, addresses, routes and routing rules.
 
 use crate::{Error, Result, link::as_link, route::as_routes};
+use libc::NETLINK_ROUTE;
 use netlink_packet_core::{NetlinkMessage, NetlinkPayload};
 use netlink_packet_route::RouteNetlinkMessage as Message;
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use netlink_sys::{Socket, SocketAddr};
 use std::{
     io,
     os::fd::{AsRawFd, RawFd},
@@ -34,10 +35,10 @@ impl NetworkChanges {
     /// # Errors
     /// [`Error::Open`] when the kernel refuses.
     pub fn open() -> Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE).map_err(Error::Open)?;
+        let socket = Socket::new(NETLINK_ROUTE).map_err(Error::Open)?;
         socket.bind(&SocketAddr::new(0, 0)).map_err(Error::Open)?;
         GROUPS.into_iter().try_for_each(|group| socket.add_membership(group)).map_err(Error::Open)?;
-        socket.set_non_blocking(true).map_err(Error::Open)?;
+        socket.set_nonblocking(true).map_err(Error::Open)?;
         Ok(Self(socket))
     }
 

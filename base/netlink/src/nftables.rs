@@ -4,10 +4,11 @@
 
 use std::io;
 
+use libc::NETLINK_NETFILTER;
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_APPEND, NLM_F_CREATE, NLM_F_REQUEST, NLMSG_ERROR, NetlinkBuffer, NlasIterator,
 };
-use netlink_sys::{Socket, protocols::NETLINK_NETFILTER};
+use netlink_sys::Socket;
 
 use crate::{Error, Result};
 

@@ -1,7 +1,8 @@
 //! Watches for changes of devices' IPv4 parameters.
 
 use crate::{Error, Result};
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use libc::NETLINK_ROUTE;
+use netlink_sys::{Socket, SocketAddr};
 use nix::net::if_::if_indextoname;
 use std::{
     collections::BTreeSet,
@@ -37,10 +38,10 @@ impl ParameterChanges {
     /// # Errors
     /// [`Error::Open`] when the kernel refuses.
     pub fn open() -> Result<Self> {
-        let mut socket = Socket::new(NETLINK_ROUTE).map_err(Error::Open)?;
+        let socket = Socket::new(NETLINK_ROUTE).map_err(Error::Open)?;
         socket.bind(&SocketAddr::new(0, 0)).map_err(Error::Open)?;
         socket.add_membership(GROUP).map_err(Error::Open)?;
-        socket.set_non_blocking(true).map_err(Error::Open)?;
+        socket.set_nonblocking(true).map_err(Error::Open)?;
         Ok(Self(socket))
     }
 

@@ -1,12 +1,13 @@
 //! Sends requests and reads their answers.
 
 use crate::{Error, Result, answer::Request};
+use libc::NETLINK_ROUTE;
 use netlink_packet_core::{
     NLM_F_ACK, NLM_F_DUMP, NLM_F_REQUEST, NetlinkDeserializable, NetlinkHeader, NetlinkMessage, NetlinkPayload,
     NetlinkSerializable,
 };
 use netlink_packet_route::RouteNetlinkMessage;
-use netlink_sys::{Socket, SocketAddr, protocols::NETLINK_ROUTE};
+use netlink_sys::{Socket, SocketAddr};
 
 /// Times a dump is repeated when the table changed under it.
 const DUMP_ATTEMPTS: usize = 5;
@@ -28,12 +29,12 @@ impl Netlink {
     ///
     /// # Errors
     /// As above.
-    pub fn open_protocol(protocol: isize) -> Result<Self> {
-        let mut socket = Socket::new(protocol).map_err(Error::Open)?;
+    pub fn open_protocol(protocol: i32) -> Result<Self> {
+        let socket = Socket::new(protocol).map_err(Error::Open)?;
         socket.bind_auto().map_err(Error::Open)?;
         socket.connect(&SocketAddr::new(0, 0)).map_err(Error::Open)?;
         // Lets the kernel apply the filters of a dump request instead of ignoring them.
-        let _ = socket.set_netlink_get_strict_chk(true);
+        let _ = socket.set_netlink_strict_chk(true);
         Ok(Self { socket, sequence: 0 })
     }
 

@@ -98,28 +98,28 @@ pub(crate) fn parse(text: &str) -> Result<Vec<Setting>, (usize, String)> {
         let line = span.start.line();
         let refused = |what: &str| Err((line, what.to_owned()));
         match event {
-            Event::DocumentStart(..) => {
+            Event::DocumentStart { .. } => {
                 documents += 1;
                 if documents > 1 {
                     return refused("a second document begins here: put all options into one");
                 }
             }
-            Event::MappingStart(..) if depth == 0 => depth = 1,
-            Event::MappingStart(..) => {
+            Event::MappingStart { .. } if depth == 0 => depth = 1,
+            Event::MappingStart { .. } => {
                 let (name, _) = name.unwrap_or_default();
                 return Err((line, format!("{name} has keys of its own: an option has a value or a list")));
             }
-            Event::SequenceStart(..) if name.is_some() && items.is_none() => items = Some(Vec::new()),
-            Event::SequenceStart(..) if depth == 0 => return refused(FORM),
-            Event::SequenceStart(..) => return refused("a list within a list is no option's value"),
-            Event::SequenceEnd => {
+            Event::SequenceStart { .. } if name.is_some() && items.is_none() => items = Some(Vec::new()),
+            Event::SequenceStart { .. } if depth == 0 => return refused(FORM),
+            Event::SequenceStart { .. } => return refused("a list within a list is no option's value"),
+            Event::SequenceEnd { .. } => {
                 let (name, line) = name.take().unwrap_or_default();
                 first_lines.insert(name.clone(), line);
                 settings.push(Setting { name, value: items.take().unwrap_or_default().join(","), line });
             }
-            Event::Alias(_) => return refused("aliases are not supported: write the value out"),
-            Event::Scalar(value, style, ..) => {
-                let is_null = style == ScalarStyle::Plain && ["", "~", "null"].contains(&&*value);
+            Event::Alias { .. } => return refused("aliases are not supported: write the value out"),
+            Event::Scalar { value, style, .. } => {
+                let is_null = matches!(style, ScalarStyle::Plain { .. }) && ["", "~", "null"].contains(&&*value);
                 match (&mut name, &mut items) {
                     _ if depth == 0 && is_null => {}
                     _ if depth == 0 => {

@@ -36,7 +36,7 @@ pub struct Error {
 ///
 /// When it is no YAML, its aliases stand for too much, or it does not have the form of `T`.
 pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
-    read(text, |text| serde_saphyr::from_str(text))
+    read(text, |text| serde_saphyr::from_str_with_options(text, options()))
 }
 
 /// Parses a file that may have several documents.
@@ -45,7 +45,7 @@ pub fn from_str<T: DeserializeOwned>(text: &str) -> Result<T, Error> {
 ///
 /// As [`from_str`].
 pub fn from_multiple<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, Error> {
-    read(text, |text| serde_saphyr::from_multiple(text))
+    read(text, |text| serde_saphyr::from_multiple_with_options(text, options()))
 }
 
 /// Checks the syntax and the aliases of a file that a library is going to read.
@@ -55,6 +55,11 @@ pub fn from_multiple<T: DeserializeOwned>(text: &str) -> Result<Vec<T>, Error> {
 /// When it is no YAML, or its aliases stand for too much.
 pub fn check(text: &str) -> Result<(), Error> {
     read(text, |_| Ok(()))
+}
+
+/// Templates write `port: "2379"`, and mean the number.
+fn options() -> serde_saphyr::Options {
+    serde_saphyr::options! { coerce_quoted_scalars: true }
 }
 
 fn read<T>(text: &str, parse: impl Fn(&str) -> Result<T, serde_saphyr::Error>) -> Result<T, Error> {

@@ -48,7 +48,7 @@ pub(super) async fn run(view: &View, args: &Args) -> Result<ExitCode> {
     if let Err(error) = waited {
         // The status of each cluster, if the agent answers.
         if let Ok(status) = status(socket).await {
-            show(view, &status, args)?;
+            let _ = show(view, &status, args)?;
         }
         return Err(error);
     }

@@ -52,7 +52,7 @@ pub(crate) fn parse(text: &str) -> Result<prost_types::Timestamp, String> {
     if let Some(ago) = runtime::duration(text) {
         return Ok(time::stamp(time::now().saturating_sub(ago.as_nanos().try_into().unwrap_or(i64::MAX))));
     }
-    let day = || Date::strptime("%Y-%m-%d", text).ok()?.to_zoned(TimeZone::UTC).ok();
+    let day = || Date::strptime("%Y-%m-%d", text).ok()?.to_zoned_datetime(TimeZone::UTC).ok();
     let zoned = || day().or_else(|| jiff::fmt::rfc2822::parse(text).ok()).map(|zoned| zoned.timestamp());
     let at = text.parse::<Timestamp>().ok().or_else(zoned).filter(|at| *at >= Timestamp::UNIX_EPOCH);
     let at = at.ok_or("write how long ago, as in 90m or 6h, or a time such as 2026-01-02 or 2026-01-02T15:04:05Z")?;

@@ -100,7 +100,7 @@ pub fn width() -> Option<u16> {
 /// Formats aligned columns, wrapped to `width`, without blanks at line ends.
 pub fn columns<C: Into<Cell>>(head: &[&str], rows: impl Iterator<Item = Vec<C>>, width: Option<u16>) -> String {
     let mut table = Table::new();
-    table.load_preset(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
+    table.load_style(presets::NOTHING).set_content_arrangement(ContentArrangement::Disabled);
     if let Some(width) = width {
         table.set_content_arrangement(ContentArrangement::Dynamic).set_width(width);
     }

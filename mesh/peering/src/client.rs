@@ -64,7 +64,7 @@ fn connector(server: &Server<'_>) -> Result<TlsConnector> {
     roots.add_parsable_certificates(
         Authorities::parse(Path::new("authority"), server.authority.into(), now)?.certificates,
     );
-    let builder = ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(certificates::crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions()?.with_root_certificates(roots);
     let mut config = match server.identity {
         Some((certificate, key)) => {

@@ -10,7 +10,7 @@ use certificates::{Authorities, Pair, Purpose};
 use model::ClusterName;
 use rustls::client::danger::HandshakeSignatureValid;
 use rustls::client::{Resumption, verify_server_cert_signed_by_trust_anchor};
-use rustls::crypto::{WebPkiSupportedAlgorithms, ring, verify_tls13_signature};
+use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, UnixTime};
 use rustls::server::ParsedCertificate;
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
@@ -58,7 +58,7 @@ impl Credentials {
     }
 
     pub(crate) fn client(&self, cluster: &ClusterName) -> Result<ClientConfig, rustls::Error> {
-        let mut config = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()))
+        let mut config = ClientConfig::builder_with_provider(Arc::new(certificates::crypto_provider()))
             .with_protocol_versions(&[&rustls::version::TLS13])?
             .with_root_certificates(self.roots(self.trust.by_cluster.get(cluster)))
             .with_client_auth_cert(self.pair.chain.clone(), self.pair.key.clone_key())?;
@@ -67,7 +67,7 @@ impl Credentials {
     }
 
     pub(crate) fn server(&self) -> Result<ServerConfig, rustls::Error> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(certificates::crypto_provider());
         let clients = AnyNode(self.roots(self.trust.by_cluster.values()), provider.signature_verification_algorithms);
         let mut config = ServerConfig::builder_with_provider(provider)
             .with_protocol_versions(&[&rustls::version::TLS13])?

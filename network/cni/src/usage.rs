@@ -51,7 +51,7 @@ pub(crate) fn answer() -> Option<ExitCode> {
         let code = install(std::env::args().nth(2).as_deref());
         // Further directories are those in which only some runtimes look. They may be missing or read-only.
         for other in std::env::args().skip(3).filter(|other| std::path::Path::new(other).is_dir()) {
-            install(Some(&other));
+            let _ = install(Some(&other));
         }
         return Some(code);
     }

@@ -15,8 +15,8 @@ pub(crate) fn addr4(ip: Ipv4Addr) -> Addr4 {
 pub(crate) fn addr6(ip: Ipv6Addr) -> Addr6 {
     let octets = ip.octets();
     let mut words = [0; 4];
-    for (word, bytes) in words.iter_mut().zip(octets.chunks_exact(4)) {
-        *word = u32::from_ne_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
+    for (word, bytes) in words.iter_mut().zip(octets.as_chunks().0) {
+        *word = u32::from_ne_bytes(*bytes);
     }
     words
 }
@@ -27,8 +27,8 @@ pub(crate) fn ip4(addr: Addr4) -> Ipv4Addr {
 
 pub(crate) fn ip6(addr: Addr6) -> Ipv6Addr {
     let mut octets = [0; 16];
-    for (bytes, word) in octets.chunks_exact_mut(4).zip(addr) {
-        bytes.copy_from_slice(&word.to_ne_bytes());
+    for (bytes, word) in octets.as_chunks_mut().0.iter_mut().zip(addr) {
+        *bytes = word.to_ne_bytes();
     }
     Ipv6Addr::from(octets)
 }

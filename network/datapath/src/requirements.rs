@@ -142,7 +142,7 @@ fn the_programs_need_no_newer_kernel_than_the_stated_one() {
 #[test]
 fn newer_instructions_are_told_from_old_ones() {
     let check = |code: u8, source: u8, off: i16, imm: i32, since: Version| {
-        let mut instruction = bpf_insn { code, _bitfield_align_1: [], _bitfield_1: Default::default(), off, imm };
+        let mut instruction = bpf_insn { code, _bitfield_1: Default::default(), off, imm };
         instruction.set_src_reg(source);
         let (name, found) = needs(&instruction);
         assert_eq!(found, since, "{name}");

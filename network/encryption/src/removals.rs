@@ -5,8 +5,8 @@ use std::io;
 
 use anyhow::{Context, Result};
 use datapath::Encryption as Kind;
+use libc::{NETLINK_ROUTE, NETLINK_XFRM};
 use netlink_packet_core::NetlinkBuffer;
-use netlink_sys::protocols::{NETLINK_ROUTE, NETLINK_XFRM};
 use netlink_sys::{Socket, SocketAddr};
 
 // From linux/rtnetlink.h: the links, and the addresses, routes and rules of both families.
@@ -51,11 +51,11 @@ impl Removals {
     }
 }
 
-fn listen(protocol: isize, groups: &[u32]) -> io::Result<Socket> {
-    let mut socket = Socket::new(protocol)?;
+fn listen(protocol: i32, groups: &[u32]) -> io::Result<Socket> {
+    let socket = Socket::new(protocol)?;
     socket.bind(&SocketAddr::new(0, 0))?;
     groups.iter().try_for_each(|group| socket.add_membership(*group))?;
-    socket.set_non_blocking(true)?;
+    socket.set_nonblocking(true)?;
     Ok(socket)
 }
 

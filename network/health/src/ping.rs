@@ -70,7 +70,7 @@ pub(crate) fn request(ip: IpAddr, id: u16, number: u16) -> [u8; HEADER] {
     let mut packet = [kind, 0, 0, 0, id0, id1, number0, number1];
     if ip.is_ipv4() {
         // The ICMPv6 checksum includes the IP addresses; the kernel fills it in.
-        let words = packet.chunks_exact(2).map(|word| u32::from(u16::from_be_bytes([word[0], word[1]])));
+        let words = packet.as_chunks().0.iter().map(|word| u32::from(u16::from_be_bytes(*word)));
         let sum = words.sum::<u32>();
         let folded = (sum & 0xffff) + (sum >> 16);
         let folded = (folded & 0xffff) + (folded >> 16);

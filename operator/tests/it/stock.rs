@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 use jiff::Timestamp;
 use operator::merge;
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, seq::IndexedRandom};
 use serde_json::Value;
 use wire::service_export::{ExportPort, ServiceExport, SessionAffinity};
 

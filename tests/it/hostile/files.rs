@@ -8,9 +8,9 @@ use anyhow::Result;
 use nix::sys::stat::Mode;
 use regex::escape;
 use serde_json::json;
+use tokio_rustls::rustls::ServerConfig;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
-use tokio_rustls::rustls::{ServerConfig, crypto};
 
 use super::Place::{Client, File};
 use super::Row;
@@ -166,7 +166,7 @@ fn serves(scene: &Scene, remote: &Remote, shown: &str, by_name: bool, says: &str
 fn use_tls(scene: &Scene, remote: &Remote, name: &str) -> Result<()> {
     let (cert, key) =
         scene.authority.0.issue_for(&remote.name, vec![remote.address.ip().to_string(), name.to_owned()])?;
-    let mut config = ServerConfig::builder_with_provider(Arc::new(crypto::ring::default_provider()))
+    let mut config = ServerConfig::builder_with_provider(Arc::new(certificates::crypto_provider()))
         .with_safe_default_protocol_versions()?
         .with_no_client_auth()
         .with_single_cert(vec![CertificateDer::from_pem_file(cert)?], PrivateKeyDer::from_pem_file(key)?)?;

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, Result, ensure};
-use rand::Rng;
+use rand::RngExt;
 use testbed::{Binaries, Mesh, Process, StoreKind, wait_until};
 
 use super::history::{self, Side, Violation};

@@ -123,7 +123,7 @@ impl Maps {
                 // The flags `BPF_F_NO_PREALLOC` and `BPF_F_RDONLY_PROG`, like the template in the BPF object.
                 let mut set = PolicySet::create(16_384, 1 | 1 << 7).unwrap();
                 rows.iter().for_each(|row| insert_lpm(&mut set, row));
-                sets.insert(id.parse::<u32>().unwrap(), &set, 0).unwrap();
+                sets.insert(&id.parse::<u32>().unwrap(), &set, 0).unwrap();
             } else if !rows.is_empty() {
                 let map = MapData::from_pin(folder.join(name)).unwrap();
                 let layout = Layout::of(&map);
@@ -182,7 +182,7 @@ fn insert(map: MapData, layout: &Layout, rows: &[Row]) {
         MapType::Array => {
             let mut cells = Array::<_, u64>::try_from(map).unwrap();
             for (cell, value) in rows {
-                cells.set(u32::from_ne_bytes(array(cell)), u64::from_ne_bytes(array(value)), 0).unwrap();
+                cells.set(u32::from_ne_bytes(array(cell)), &u64::from_ne_bytes(array(value)), 0).unwrap();
             }
         }
         MapType::LpmTrie => sized!(trie layout, write_lpm(map, rows)),
@@ -198,7 +198,7 @@ fn read_hash<const K: usize, const V: usize>(map: Map) -> Vec<Row> {
 fn write_hash<const K: usize, const V: usize>(map: Map, rows: &[Row]) {
     let mut map = HashMap::<_, [u8; K], [u8; V]>::try_from(map).unwrap();
     for (key, value) in rows {
-        map.insert(array::<K>(key), array::<V>(value), 0).unwrap();
+        map.insert(&array::<K>(key), &array::<V>(value), 0).unwrap();
     }
 }
 
@@ -220,7 +220,7 @@ fn lpm_rows<const K: usize, const V: usize>(map: &LpmTrie<MapData, [u8; K], [u8;
 
 fn insert_lpm<const K: usize, const V: usize>(map: &mut LpmTrie<MapData, [u8; K], [u8; V]>, (key, value): &Row) {
     let (length, data) = key.split_at(PREFIX);
-    map.insert(&Key::new(u32::from_ne_bytes(array(length)), array::<K>(data)), array::<V>(value), 0).unwrap();
+    map.insert(&Key::new(u32::from_ne_bytes(array(length)), array::<K>(data)), &array::<V>(value), 0).unwrap();
 }
 
 fn array<const N: usize>(bytes: &[u8]) -> [u8; N] {

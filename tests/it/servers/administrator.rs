@@ -10,7 +10,7 @@ mod site;
 
 use anyhow::{Context, Result};
 use rand::rngs::SmallRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use self::mishaps::Mishap;
 use self::site::{SERVERS, Site};

@@ -21,6 +21,13 @@ pub const HOW_TO_GET_NEXT: &str = "causeway-next beside causeway, a version to u
 /// Where container runtimes have their plugins.
 const PLUGINS: &str = "/opt/cni/bin";
 
+/// The folder of the program that runs. For a test, which Cargo keeps in `PROFILE/build/CRATE/HASH/out/`, it is that of the profile.
+pub(crate) fn own_folder() -> Option<PathBuf> {
+    let own = std::env::current_exe().ok()?;
+    let build = own.ancestors().nth(4).filter(|folder| folder.ends_with("build"));
+    build.unwrap_or(&own).parent().map(Path::to_owned)
+}
+
 // === impl Binaries ===
 
 impl Binaries {
@@ -30,10 +37,7 @@ impl Binaries {
     ///
     /// When one is missing.
     pub fn beside_us() -> Result<Self> {
-        let own = std::env::current_exe().context("find our own binary")?;
-        // A test binary lies one folder deeper.
-        let folders: Vec<&Path> = own.ancestors().skip(1).take(2).collect();
-        Self::find(&folders, Path::new(PLUGINS))
+        Self::find(&own_folder().context("find our own binary")?, Path::new(PLUGINS))
     }
 
     /// Another version of `causeway`, whose clock can be set.
@@ -47,7 +51,7 @@ impl Binaries {
         Ok(next)
     }
 
-    fn find(folders: &[&Path], plugins: &Path) -> Result<Self> {
+    fn find(beside: &Path, plugins: &Path) -> Result<Self> {
         let find = |name: &str, folders: &[&Path]| {
             let found = folders.iter().map(|folder| folder.join(name)).find(|file| file.is_file());
             found.with_context(|| {
@@ -58,8 +62,7 @@ impl Binaries {
                 )
             })
         };
-        let causeway = find("causeway", folders)?;
-        let beside = causeway.parent().unwrap_or(Path::new("/"));
+        let causeway = find("causeway", &[beside])?;
         Ok(Self { cni: find("causeway-cni", &[beside, plugins])?, causeway })
     }
 }
@@ -76,11 +79,11 @@ mod tests {
             std::fs::create_dir(made).unwrap();
         }
         std::fs::write(bin.join("causeway"), "").unwrap();
-        let missing = Binaries::find(&[&bin], &plugins).unwrap_err().to_string();
+        let missing = Binaries::find(&bin, &plugins).unwrap_err().to_string();
         assert!(missing.contains("cargo install causeway-cni"), "{missing}");
         std::fs::write(plugins.join("causeway-cni"), "").unwrap();
-        assert_eq!(Binaries::find(&[&bin], &plugins).unwrap().cni, plugins.join("causeway-cni"));
+        assert_eq!(Binaries::find(&bin, &plugins).unwrap().cni, plugins.join("causeway-cni"));
         std::fs::write(bin.join("causeway-cni"), "").unwrap();
-        assert_eq!(Binaries::find(&[&bin], &plugins).unwrap().cni, bin.join("causeway-cni"));
+        assert_eq!(Binaries::find(&bin, &plugins).unwrap().cni, bin.join("causeway-cni"));
     }
 }

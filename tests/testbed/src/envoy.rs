@@ -10,9 +10,8 @@ use nix::unistd::Pid;
 
 /// The one that `cargo xtask setup` has installed, or else one in the search path.
 pub fn program() -> Option<PathBuf> {
-    let own = std::env::current_exe().ok()?;
-    let installed = own.ancestors().skip(2).take(2).map(|target| target.join("envoy/envoy/_bin/envoy"));
-    installed.into_iter().find(|file| file.is_file()).or_else(|| find_program("envoy"))
+    let installed = crate::binaries::own_folder()?.with_file_name("envoy/envoy/_bin/envoy");
+    installed.is_file().then_some(installed).or_else(|| find_program("envoy"))
 }
 
 /// The search path, with its folder.

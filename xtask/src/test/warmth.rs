@@ -1,32 +1,28 @@
 //! Whether `target/` holds earlier work. A build is recorded only if it does not, since CI starts from nothing.
 
-use std::fs;
 use std::path::{Path, PathBuf};
 
+use crate::repo::entries;
+
 /// A library that the product uses, and xtask does not.
-const WITNESS: &str = "aya";
+const WITNESS: &str = "debug/build/aya";
 
 /// Cargo creates the folders of all fingerprints before it compiles anything.
 pub(super) fn has_built(target: &Path) -> bool {
-    entries(&target.join("debug/.fingerprint"), WITNESS).next().is_some()
+    target.join(WITNESS).exists()
 }
 
 /// Only `cargo check` and clippy leave the metadata of a library without its code.
 pub(crate) fn has_checked(target: &Path) -> bool {
     let is_metadata = |file: &PathBuf| file.extension().is_some_and(|extension| extension == "rmeta");
-    let mut metadata = entries(&target.join("debug/deps"), &format!("lib{WITNESS}")).filter(is_metadata);
+    let mut metadata = entries(&target.join(WITNESS)).flat_map(|unit| entries(&unit.join("out"))).filter(is_metadata);
     metadata.any(|file| !file.with_extension("rlib").exists())
-}
-
-/// Those that are named `stem`, a dash and a hash.
-fn entries(folder: &Path, stem: &str) -> impl Iterator<Item = PathBuf> + use<> {
-    let prefix = format!("{stem}-");
-    let all = fs::read_dir(folder).into_iter().flatten().flatten();
-    all.filter(move |entry| entry.file_name().to_string_lossy().starts_with(&prefix)).map(|entry| entry.path())
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -38,10 +34,10 @@ mod tests {
             fs::write(file, "").unwrap();
             (has_built(target.path()), has_checked(target.path()))
         };
-        assert_eq!(after(".fingerprint/xtask-1/bin-xtask"), (false, false));
-        assert_eq!(after(".fingerprint/aya-1/invoked.timestamp"), (true, false));
-        assert_eq!(after("deps/libaya-1.rlib"), (true, false));
-        assert_eq!(after("deps/libaya-1.rmeta"), (true, false));
-        assert_eq!(after("deps/libaya-2.rmeta"), (true, true));
+        assert_eq!(after("build/xtask/1/fingerprint/bin-xtask"), (false, false));
+        assert_eq!(after("build/aya/1/fingerprint/invoked.timestamp"), (true, false));
+        assert_eq!(after("build/aya/1/out/libaya-1.rlib"), (true, false));
+        assert_eq!(after("build/aya/1/out/libaya-1.rmeta"), (true, false));
+        assert_eq!(after("build/aya/2/out/libaya-2.rmeta"), (true, true));
     }
 }

@@ -39,7 +39,7 @@ fn is_accepted(client: &CertifiedKey, trusted: &str) -> bool {
     let all = |text: &str| CertificateDer::pem_slice_iter(text.as_bytes()).flatten().collect::<Vec<_>>();
     let mut roots = rustls::RootCertStore::empty();
     roots.add_parsable_certificates(all(trusted));
-    let provider = rustls::crypto::ring::default_provider().into();
+    let provider = crate::crypto_provider().into();
     let verifier = rustls::server::WebPkiClientVerifier::builder_with_provider(roots.into(), provider).build().unwrap();
     let chain = all(&client.certificate);
     verifier.verify_client_cert(&chain[0], &chain[1..], UnixTime::now()).is_ok()

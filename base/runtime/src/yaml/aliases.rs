@@ -44,14 +44,18 @@ impl Aliases {
                 |why| Error { line: span.start.line(), column: span.start.col() + 1, why, is_of_parser: false };
             let too_deep = || Err(refused(format!("more than {MAX_DEPTH} levels are nested here")));
             let (anchor, size) = match event {
-                Event::SequenceStart(..) | Event::MappingStart(..) if open.len() >= MAX_DEPTH => return too_deep(),
-                Event::SequenceStart(_, anchor, _) | Event::MappingStart(_, anchor, _) => {
+                Event::SequenceStart { .. } | Event::MappingStart { .. } if open.len() >= MAX_DEPTH => {
+                    return too_deep();
+                }
+                Event::SequenceStart { anchor_id: anchor, .. } | Event::MappingStart { anchor_id: anchor, .. } => {
                     open.push((anchor, Size { bytes: COLLECTION_BYTES, depth: 1 }));
                     continue;
                 }
-                Event::SequenceEnd | Event::MappingEnd => open.pop().unwrap_or_default(),
-                Event::Scalar(text, _, anchor, _) => (anchor, Size { bytes: SCALAR_BYTES + text.len(), depth: 0 }),
-                Event::Alias(anchor) => {
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => open.pop().unwrap_or_default(),
+                Event::Scalar { value: text, anchor_id: anchor, .. } => {
+                    (anchor, Size { bytes: SCALAR_BYTES + text.len(), depth: 0 })
+                }
+                Event::Alias { anchor_id: anchor, .. } => {
                     let size: Size = anchors.get(&anchor).copied().unwrap_or_default();
                     copied += size.bytes;
                     (0, size)

@@ -12,7 +12,7 @@ use tokio::time::timeout as within;
 use tokio_rustls::TlsConnector;
 use tokio_rustls::rustls::pki_types::pem::PemObject;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use tokio_rustls::rustls::{ClientConfig, RootCertStore, crypto::ring};
+use tokio_rustls::rustls::{ClientConfig, RootCertStore};
 
 use super::report::Report;
 use super::{certificates as files, layer, whole};
@@ -131,7 +131,7 @@ async fn handshake(
     for certificate in Authorities::read(ca, SystemTime::now()).map_err(whole)?.certificates {
         roots.add(certificate).map_err(|error| format!("{}: {error}", ca.display()))?;
     }
-    let builder = ClientConfig::builder_with_provider(Arc::new(ring::default_provider()));
+    let builder = ClientConfig::builder_with_provider(Arc::new(certificates::crypto_provider()));
     let builder = builder.with_safe_default_protocol_versions().map_err(whole)?.with_root_certificates(roots);
     let mut client = match (&config.cert_file, &config.key_file) {
         (Some(cert), Some(key)) => {

@@ -42,7 +42,7 @@ fn tls(config: &EtcdConfig) -> Result<ClientConfig> {
     let Some(ca) = config.trusted_ca_file.as_ref().or(config.ca_file.as_ref()) else { bail!("no --cacert") };
     let mut roots = RootCertStore::empty();
     roots.add_parsable_certificates(Authorities::read(ca, now)?.certificates);
-    let provider = Arc::new(tokio_rustls::rustls::crypto::ring::default_provider());
+    let provider = Arc::new(certificates::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions()?;
     let builder = builder.with_root_certificates(roots);
     Ok(match (&config.cert_file, &config.key_file) {

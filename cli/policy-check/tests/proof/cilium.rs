@@ -28,7 +28,7 @@ pub(crate) struct Answer {
 impl Cilium {
     /// Starts the peer, or says that the test leaves it out.
     pub(crate) fn start(test: &str) -> Option<Self> {
-        let program = std::env::current_exe().unwrap().ancestors().nth(3).unwrap().join("peers/interop-cilium");
+        let program = std::path::Path::new(env!("CARGO_TARGET_TMPDIR")).with_file_name("peers/interop-cilium");
         if !program.exists() {
             assert!(
                 std::env::var_os("CI").is_none(),

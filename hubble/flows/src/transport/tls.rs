@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use certificates::{Authorities, CertificateError, Pair, Purpose};
 use parking_lot::Mutex;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
-use rustls::crypto::{CryptoProvider, ring, verify_tls12_signature, verify_tls13_signature};
+use rustls::crypto::{CryptoProvider, verify_tls12_signature, verify_tls13_signature};
 use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
 use rustls::{ClientConfig, DigitallySignedStruct, RootCertStore, ServerConfig, SignatureScheme};
@@ -61,7 +61,7 @@ impl ServerTls {
     /// # Errors
     /// The message names the file and what is wrong with it.
     pub fn load(&self) -> Result<Arc<ServerConfig>, TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(certificates::crypto_provider());
         let pair = Pair::read(&self.cert, &self.key, Purpose::Server, SystemTime::now())?;
         let builder =
             ServerConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions()?;
@@ -92,7 +92,7 @@ impl ClientTls {
     /// # Errors
     /// The message names the file and what is wrong with it.
     pub fn load(&self) -> Result<ClientConfig, TlsError> {
-        let provider = Arc::new(ring::default_provider());
+        let provider = Arc::new(certificates::crypto_provider());
         let builder =
             ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions()?;
         let builder = match &self.trust {

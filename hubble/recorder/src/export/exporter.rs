@@ -89,7 +89,7 @@ impl Exporter {
             filters: Filters::new(&spec.include_filters, &spec.exclude_filters).map_err(|error| error.to_string())?,
             mask: Mask::new(if aggregates { &spec.field_aggregate } else { &spec.field_mask })
                 .map_err(|it| it.to_string())?,
-            end: end.map_or(i64::MAX, |end| time::of_system(end.into())),
+            end: end.and_then(|end| end.try_into().ok()).map_or(i64::MAX, time::of_system),
             file: (!spec.is_stdout())
                 .then(|| RotatingFile::new(spec.file_path.clone(), max_bytes, backups, spec.file_compress)),
             lines: Vec::new(),
@@ -164,7 +164,7 @@ impl Exporter {
     fn add_line(&mut self, at: i64, content: Content) {
         let event =
             pb::ExportEvent { content: Some(content), node_name: self.node.clone(), time: Some(time::stamp(at)) };
-        self.lines.extend(json::line(&event).bytes().chain([b'\n']));
+        self.lines.extend(json::line(&event).bytes().chain(*b"\n"));
     }
 }
 

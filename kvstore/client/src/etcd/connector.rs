@@ -233,7 +233,7 @@ fn client_config(files: Files) -> Result<ClientConfig, ConfigError> {
     for certificate in files.ca.into_iter().flat_map(|ca| ca.certificates) {
         roots.add(certificate).map_err(unusable)?;
     }
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(certificates::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
     let builder = builder.map_err(unusable)?.with_root_certificates(roots);
     let mut config = match files.pair {

@@ -43,7 +43,7 @@ fn look(endpoint: &str, config: &EtcdConfig) -> Option<String> {
     stream.set_read_timeout(Some(TIMEOUT)).and_then(|()| stream.set_write_timeout(Some(TIMEOUT))).ok()?;
 
     let shown = Arc::new(Mutex::new(Shown::default()));
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(certificates::crypto_provider());
     let shown_pair = files.pair.as_ref().and_then(|pair| subject_and_issuer(&pair.cert_text));
     let ours = files.pair.and_then(|pair| certified(&provider, pair));
     let witness = Arc::new(Witness { shown: Arc::clone(&shown), provider: Arc::clone(&provider), ours });

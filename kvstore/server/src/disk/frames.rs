@@ -77,8 +77,8 @@ impl FrameHeader {
         header[..8].copy_from_slice(&kind.magic());
         header[8..12].copy_from_slice(&VERSION.to_le_bytes());
         let numbers = [self.identity.cluster_id, self.identity.member_id, self.index, self.term];
-        for (place, number) in header[16..].chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in header[16..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *place = number.to_le_bytes();
         }
         let crc = checksum(&header);
         header[12..16].copy_from_slice(&crc.to_le_bytes());

@@ -98,7 +98,7 @@ impl Files {
         roots.add_parsable_certificates(
             Authorities::read(&self.authorities, now).map_err(io::Error::other)?.certificates,
         );
-        ClientConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()))
+        ClientConfig::builder_with_provider(Arc::new(certificates::crypto_provider()))
             .with_safe_default_protocol_versions()
             .and_then(|builder| builder.with_root_certificates(roots).with_client_auth_cert(pair.chain, pair.key))
             .map_err(io::Error::other)

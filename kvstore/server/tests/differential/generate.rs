@@ -1,6 +1,6 @@
 //! A sequence of operations from a seed. It knows nothing of what servers answer.
 
-use rand::{Rng, SeedableRng, rngs::StdRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::StdRng, seq::IndexedRandom};
 
 use crate::{
     op::{Delete, End, KEYS, Key, Lease, Op, Put, Range, Rev, Value, Who},

@@ -4,7 +4,7 @@ use kvstore_server::pb::{
     etcdserverpb::{RangeResponse, ResponseHeader, TxnResponse, response_op::Response},
     mvccpb::KeyValue,
 };
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use crate::{
     answer::Answer,
@@ -78,7 +78,7 @@ fn fields(answer: &mut Answer) -> Vec<Lie<'_>> {
             fields
         }
         Answer::Revoke(response) => in_header(&mut response.header),
-        Answer::KeepAlive(responses) => vec![("a response more or less", Box::new(|| responses.truncate(0)))],
+        Answer::KeepAlive(responses) => vec![("a response more or less", Box::new(|| responses.clear()))],
         Answer::TimeToLive(response) => {
             let mut fields = in_header(&mut response.header);
             fields.push(("granted TTL", Box::new(|| response.granted_ttl += 1)));

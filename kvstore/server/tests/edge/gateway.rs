@@ -305,7 +305,7 @@ async fn only_a_token_says_who_asks_the_gateway() {
     let mut roots = RootCertStore::empty();
     roots.add(CertificateDer::from_pem_file(ca.ca()).unwrap()).unwrap();
     let chain = vec![CertificateDer::from_pem_file(cert).unwrap()];
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(certificates::crypto_provider());
     let config = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let config = config.with_root_certificates(roots);
     let config = config.with_client_auth_cert(chain, PrivateKeyDer::from_pem_file(key).unwrap()).unwrap();

@@ -59,7 +59,7 @@ pub(super) async fn load(args: &Args, ask: AskAgent) -> Result<(Server, ServerCo
     let pair = Pair::read(&file("store.crt"), &file("store.key"), Purpose::Server, now)?;
     // The chain includes the authority's certificate: a joining host only knows its hash.
     let chain = [pair.chain, Authorities::read(&file("ca.crt"), now)?.certificates].concat();
-    let config = ServerConfig::builder_with_provider(Arc::new(rustls::crypto::ring::default_provider()));
+    let config = ServerConfig::builder_with_provider(Arc::new(certificates::crypto_provider()));
     let config = config.with_safe_default_protocol_versions()?.with_no_client_auth();
     let accounts = Accounts::open(&args.pki_dir, store).await?;
     let client: Arc<dyn Backend> = options.connect().await?;

@@ -96,8 +96,8 @@ impl Introduction {
     }
 
     pub(crate) fn created(&self) -> Result<SystemTime> {
-        let time = self.created.parse::<jiff::Timestamp>().ok();
-        Ok(time.context("created: it is not a time such as 2026-01-31T12:00:00Z")?.into())
+        let time = self.created.parse::<jiff::Timestamp>().and_then(SystemTime::try_from).ok();
+        time.context("created: it is not a time such as 2026-01-31T12:00:00Z")
     }
 }
 

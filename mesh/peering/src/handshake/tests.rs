@@ -1,6 +1,6 @@
 use certificates::Details;
 use certificates::authority::Authority;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::*;
 use crate::facts::tests::facts;

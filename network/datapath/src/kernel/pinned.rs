@@ -298,6 +298,6 @@ impl Pinned {
         let failed = |source| KernelError::Map { operation: "look up", map, count: 1, source };
         let cpus = aya::util::nr_cpus().map_err(|(_, source)| failed(source))?;
         let fd = self.require(map)?;
-        sys::lookup_per_cpu(fd, key, map.value_len(), cpus).map_err(failed)
+        sys::lookup_per_cpu(fd, key, map.value_len(), cpus.get() as usize).map_err(failed)
     }
 }

@@ -52,8 +52,8 @@ pub fn wanted<'a>(endpoints: impl Iterator<Item = (&'a Endpoint, u32, bool)>) ->
 /// Bytes as the words that the programs copy.
 fn words(bytes: [u8; 12]) -> [u32; 3] {
     let mut words = [0; 3];
-    for (word, bytes) in words.iter_mut().zip(bytes.chunks_exact(4)) {
-        *word = u32::from_ne_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]);
+    for (word, bytes) in words.iter_mut().zip(bytes.as_chunks().0) {
+        *word = u32::from_ne_bytes(*bytes);
     }
     words
 }

@@ -10,7 +10,7 @@ use datapath::{
     announcer::{Announcer, Device, Term},
 };
 use netlink::{Netlink, PeerSpec, VethSpec};
-use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 use std::{net::IpAddr, time::Duration};
 
 const ARP: [u8; 8] = [8, 6, 0, 1, 8, 0, 6, 4];

@@ -7,7 +7,7 @@ use crate::{
 };
 use datapath::{Program, TestRun, plan::service::Services};
 use model::Direction;
-use rand::{Rng, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
+use rand::{RngExt, SeedableRng, rngs::SmallRng, seq::IndexedRandom};
 
 const ALLOWED: u16 = 8000;
 

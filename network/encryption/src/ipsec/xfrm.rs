@@ -81,7 +81,7 @@ impl StateId {
 
 impl Xfrm {
     pub(super) fn open() -> Result<Self> {
-        Netlink::open_protocol(netlink_sys::protocols::NETLINK_XFRM).map(Self)
+        Netlink::open_protocol(libc::NETLINK_XFRM).map(Self)
     }
 
     /// Makes a state that no packet can meet, and deletes it.

@@ -102,7 +102,7 @@ fn of_range(range: &IpNet) -> WireguardAllowedIp {
 
 impl Socket {
     fn open() -> Result<Self> {
-        let mut netlink = Netlink::open_protocol(netlink_sys::protocols::NETLINK_GENERIC)?;
+        let mut netlink = Netlink::open_protocol(libc::NETLINK_GENERIC)?;
         let name = WireguardMessage::family_name();
         let question = GenlCtrl { cmd: GenlCtrlCmd::GetFamily, nlas: vec![GenlCtrlAttrs::FamilyName(name.to_owned())] };
         let mut question = GenlMessage::from_payload(question);

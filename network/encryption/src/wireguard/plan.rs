@@ -86,7 +86,7 @@ pub(super) fn plan(config: &Config, phase: Option<Phase>, peers: &[Peer], views:
         // A handshake with its new key would tell a node that rotates too that it may come back to the key that we are about to drop.
         let both_rotate = phase == Some(Phase::Leaving) && theirs == Some(Phase::Returning);
         let is_held_back = both_rotate && spare.is_some() && !views[MAIN].peers.contains_key(&main);
-        for (device, key) in [(MAIN, Some(main).filter(|_| !is_held_back)), (SPARE, spare)] {
+        for (device, key) in [(MAIN, (!is_held_back).then_some(main)), (SPARE, spare)] {
             let Some(key) = key else { continue };
             let address = peer.node.tunnel_ip_preferring(config.datapath.ipv6_underlay);
             let wanted = PeerConfig {

@@ -41,22 +41,22 @@ pub(super) fn compose(text: &str, first: u32, is_whole: bool) -> Result<Value, Y
             _ if !is_whole && value.contains(char::REPLACEMENT_CHARACTER) => {
                 Err(broken(line, "a letter here is not UTF-8: save the file as UTF-8"))
             }
-            ScalarStyle::Plain if tag.is_none_or(|tag| tag.suffix != "str") => Ok(plain(value)),
+            ScalarStyle::Plain { .. } if tag.is_none_or(|tag| tag.suffix() != "str") => Ok(plain(value)),
             _ => Ok(Value::from(value)),
         };
         match event {
-            Event::Scalar(value, style, anchor, tag) if composer.expects_key() => {
+            Event::Scalar { value, style, anchor_id: anchor, tag, .. } if composer.expects_key() => {
                 // A key is always text.
                 scalar(&value, style, tag.as_deref())?;
                 composer.remember(anchor, &Value::from(&*value));
                 composer.key(text, value.into_owned(), small(line))?;
             }
-            Event::Scalar(value, style, anchor, tag) => {
+            Event::Scalar { value, style, anchor_id: anchor, tag, .. } => {
                 let value = scalar(&value, style, tag.as_deref())?;
                 composer.remember(anchor, &value);
                 composer.add(value);
             }
-            Event::Alias(anchor) => {
+            Event::Alias { anchor_id: anchor, .. } => {
                 let value = composer.anchors.get(&anchor).cloned().unwrap_or_default();
                 match (composer.expects_key(), value) {
                     (true, Value::String(key)) => composer.key(text, key, small(line))?,
@@ -64,11 +64,11 @@ pub(super) fn compose(text: &str, first: u32, is_whole: bool) -> Result<Value, Y
                     (false, value) => composer.add(value),
                 }
             }
-            Event::SequenceStart(_, anchor, _) => composer.begin(line, anchor, Node::List(Vec::new()))?,
-            Event::MappingStart(_, anchor, _) => {
+            Event::SequenceStart { anchor_id: anchor, .. } => composer.begin(line, anchor, Node::List(Vec::new()))?,
+            Event::MappingStart { anchor_id: anchor, .. } => {
                 composer.begin(line, anchor, Node::Map { map: Map::new(), key: None, merged: Vec::new() })?;
             }
-            Event::SequenceEnd | Event::MappingEnd => composer.end(),
+            Event::SequenceEnd { .. } | Event::MappingEnd { .. } => composer.end(),
             _ => {}
         }
     }

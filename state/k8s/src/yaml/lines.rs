@@ -33,10 +33,10 @@ impl Lines {
         for (event, span) in Parser::new_from_str(text).map_while(Result::ok) {
             let line = small(span.start.line());
             let (key, index) = match &event {
-                Event::Scalar(text, ..) => (&**text, None),
-                Event::Alias(_) | Event::MappingStart(..) => ("", None),
-                Event::SequenceStart(..) => ("", Some(0)),
-                Event::SequenceEnd | Event::MappingEnd => {
+                Event::Scalar { value, .. } => (&**value, None),
+                Event::Alias { .. } | Event::MappingStart { .. } => ("", None),
+                Event::SequenceStart { .. } => ("", Some(0)),
+                Event::SequenceEnd { .. } | Event::MappingEnd { .. } => {
                     levels.pop();
                     continue;
                 }
@@ -53,7 +53,7 @@ impl Lines {
                     None => *keyed.insert(all.add(Some((*number, key.to_owned())), line)),
                 },
             };
-            if matches!(event, Event::SequenceStart(..) | Event::MappingStart(..)) {
+            if matches!(event, Event::SequenceStart { .. } | Event::MappingStart { .. }) {
                 levels.push(Level { number, index, keyed: None });
             }
         }

@@ -84,7 +84,9 @@ pub(crate) fn is_named_ended_and_begun(cluster: &Cluster) -> Result<()> {
 
 pub(crate) fn serve(peer: &Peer, certificate: &Path, key: &Path) -> Result<()> {
     let (chain, key) = (vec![CertificateDer::from_pem_file(certificate)?], PrivateKeyDer::from_pem_file(key)?);
-    let config = Arc::new(ServerConfig::builder().with_no_client_auth().with_single_cert(chain, key)?);
+    let builder = ServerConfig::builder_with_provider(Arc::new(certificates::crypto_provider()));
+    let config =
+        Arc::new(builder.with_safe_default_protocol_versions()?.with_no_client_auth().with_single_cert(chain, key)?);
     let listener = peer.enter(|| TcpListener::bind((Ipv6Addr::UNSPECIFIED, PORT)))?;
     std::thread::spawn(move || {
         while let Ok((stream, client)) = listener.accept() {

@@ -2,7 +2,7 @@
 
 use rand::rngs::StdRng;
 use rand::seq::IndexedRandom;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 pub(crate) struct Dice(StdRng);
 
@@ -31,7 +31,7 @@ impl Dice {
     /// At least one and at most `most` different elements.
     pub(crate) fn some<T: Clone>(&mut self, most: usize, from: &[T]) -> Vec<T> {
         let count = self.between(1, most);
-        from.choose_multiple(&mut self.0, count).cloned().collect()
+        from.sample(&mut self.0, count).cloned().collect()
     }
 
     /// At least one and at most `most` results of `make`.

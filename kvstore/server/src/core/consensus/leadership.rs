@@ -1,7 +1,7 @@
 //! When a member campaigns, and when a leader gives way.
 
 use raft::{INVALID_ID, StateRole};
-use rand::Rng;
+use rand::RngExt;
 
 use super::Consensus;
 

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::path::{Path, PathBuf};
 
-use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::rngs::SmallRng;
+use rand::{RngExt, SeedableRng};
 
 use crate::disk::files::SECTOR;
 
@@ -52,7 +52,7 @@ pub(super) struct State {
     pub(super) changes_left: Option<u64>,
     pub(super) lies: bool,
     pub(super) good_syncs_left: Option<u64>,
-    dice: StdRng,
+    dice: SmallRng,
 }
 
 // === impl State ===
@@ -72,7 +72,7 @@ impl State {
             changes_left: None,
             lies: false,
             good_syncs_left: None,
-            dice: StdRng::seed_from_u64(seed),
+            dice: SmallRng::seed_from_u64(seed),
         }
     }
 

@@ -8,7 +8,7 @@
 use std::path::Path;
 
 use rand::rngs::StdRng;
-use rand::{Rng, SeedableRng};
+use rand::{RngExt, SeedableRng};
 
 use super::wal::{IDENTITY, SMALL, append, entry};
 use crate::disk::data_dir::Existing;

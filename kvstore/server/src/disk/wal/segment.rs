@@ -93,8 +93,8 @@ impl Header {
             vote.vote,
             vote.commit,
         ];
-        for (place, number) in sector[16..].chunks_exact_mut(8).zip(numbers) {
-            place.copy_from_slice(&number.to_le_bytes());
+        for (place, number) in sector[16..].as_chunks_mut().0.iter_mut().zip(numbers) {
+            *place = number.to_le_bytes();
         }
         let crc = checksum(&sector);
         sector[12..16].copy_from_slice(&crc.to_le_bytes());

@@ -4,7 +4,7 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 use prost::Message;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     checks::{Call, History, Op},

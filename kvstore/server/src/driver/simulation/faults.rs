@@ -1,6 +1,6 @@
 //! What goes wrong. Faults overlap freely, so at times there is no quorum; only disks are lost one at a time, except in [`old_disks`](super::old_disks).
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     machine::Machine,

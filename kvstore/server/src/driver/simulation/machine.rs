@@ -3,7 +3,7 @@
 use std::{collections::BTreeMap, path::Path, time::Duration};
 
 use prost::Message;
-use rand::Rng;
+use rand::RngExt;
 
 use super::{
     clients::root,

@@ -6,7 +6,7 @@ use std::{
 };
 
 use prost::Message;
-use rand::{Rng, SeedableRng, rngs::SmallRng};
+use rand::{RngExt, SeedableRng, rngs::SmallRng};
 
 use super::{checks::History, clients::Clients, machine::Machine};
 use crate::core::message::Envelope;

@@ -6,7 +6,7 @@
 use std::{collections::VecDeque, time::Instant};
 
 use prost::Message;
-use rand::{Rng, SeedableRng, rngs::StdRng};
+use rand::{RngExt, SeedableRng, rngs::StdRng};
 
 use super::{Asked, FaultyFiles, Running, compact, delete, grant, put};
 use crate::{

@@ -1,6 +1,6 @@
 //! What goes wrong with the bytes of a message.
 
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 /// Lengths and numbers at their edges, as varints.
 const VARINTS: [&[u8]; 5] = [

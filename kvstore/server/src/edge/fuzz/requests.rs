@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use prost::Message;
-use rand::{Rng, rngs::StdRng};
+use rand::{RngExt, rngs::StdRng};
 
 use crate::{
     core::{Caller, Proof},

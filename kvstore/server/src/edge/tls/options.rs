@@ -82,7 +82,7 @@ impl TlsConfig {
     }
 
     pub(super) fn provider(&self) -> Result<CryptoProvider, TlsError> {
-        let mut provider = rustls::crypto::ring::default_provider();
+        let mut provider = certificates::crypto_provider();
         if self.cipher_suites.is_empty() {
             return Ok(provider);
         }

@@ -44,7 +44,7 @@ async fn meet(
 ) -> Result<Option<String>, HandshakeError> {
     let mut roots = RootCertStore::empty();
     roots.add(tls.identity.load().certified.cert[0].clone()).unwrap();
-    let provider = Arc::new(rustls::crypto::ring::default_provider());
+    let provider = Arc::new(certificates::crypto_provider());
     let builder = ClientConfig::builder_with_provider(provider).with_safe_default_protocol_versions().unwrap();
     let builder = builder.with_root_certificates(roots);
     let config = match client {

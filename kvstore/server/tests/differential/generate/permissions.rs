@@ -1,6 +1,6 @@
 //! Users come and go, get roles and lose them, and meanwhile read and write what they may and may not.
 
-use rand::{Rng, seq::IndexedRandom};
+use rand::{RngExt, seq::IndexedRandom};
 
 use super::{Generator, RESTART_EVERY};
 use crate::{

@@ -1,6 +1,6 @@
 //! Transactions: every compare target, nested ones, and those that break a rule.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::Generator;
 use crate::op::{Against, Compare, End, Key, Lease, Op, Step, Txn};

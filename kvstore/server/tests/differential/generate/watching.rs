@@ -1,6 +1,6 @@
 //! Watches: from now, from old revisions, from those to come, and wrong ones.
 
-use rand::Rng;
+use rand::RngExt;
 
 use super::Generator;
 use crate::op::{Op, Rev, Watch};

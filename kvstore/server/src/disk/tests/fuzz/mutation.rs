@@ -1,6 +1,6 @@
 //! What happens to files, and checksums repaired after it.
 
-use rand::Rng;
+use rand::RngExt;
 use rand::rngs::StdRng;
 use ring::digest::{SHA256, digest};
 
