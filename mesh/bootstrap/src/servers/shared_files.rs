@@ -1,7 +1,10 @@
 //! Keeps the secrets and the list of hosts equal on all servers, through one key of the store.
 //!
 //! Each server remembers the version that it saw last, so it can tell its own changes from those of others. Versions are
-//! numbered, so a store that was restored from an old snapshot is corrected. The value is encrypted with a key that only
+//! numbered, so a store that was restored from an old snapshot is corrected. A server that was itself put back from a copy counts on
+//! from an old number, so versions from before and after a recovery are not compared by their numbers.
+//!
+//! The value is encrypted with a key that only
 //! servers have: a snapshot of the store must not be enough to become one.
 
 use std::collections::BTreeMap;
@@ -26,6 +29,18 @@ const KEY: &str = "causeway-servers/v1/files";
 struct Version {
     number: u64,
     files: BTreeMap<String, String>,
+    /// The ID of the store in which it was shared. Release 0.3.0 drops this and the next.
+    store: Option<u64>,
+    /// When each file was last changed, in milliseconds since 1970.
+    #[serde(default)]
+    changed: BTreeMap<String, u64>,
+}
+
+/// Where and when a version is made.
+#[derive(Clone, Copy)]
+struct Occasion {
+    store: u64,
+    millis: u64,
 }
 
 /// Publishes this server's changes, and takes those of the others. Does nothing on a server that has none beside it.
@@ -40,7 +55,11 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
     let (seen, local) = hosts::locked(pki, || read(pki))?;
     let found = store.get(KEY, None).await.context("read what the servers share")?;
     let stored = found.kvs().first().and_then(|kv| open(&key, kv.value())).unwrap_or_default();
-    let next = merge(&seen, &local, &stored)?;
+    let occasion = Occasion {
+        store: found.header().context("the answer has no header")?.cluster_id(),
+        millis: runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis().try_into()?,
+    };
+    let next = merge(&seen, &local, &stored, occasion)?;
     if next != stored {
         let revision = found.kvs().first().map_or(0, etcd_client::KeyValue::mod_revision);
         let put = Txn::new().when([Compare::mod_revision(KEY, CompareOp::Equal, revision)]);
@@ -67,19 +86,40 @@ fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
 }
 
 /// The newer of `seen` and `stored`, with what has changed here since `seen`.
-fn merge(seen: &Version, local: &BTreeMap<String, String>, stored: &Version) -> Result<Version> {
-    let newest = if stored.number >= seen.number { stored } else { seen };
-    let mut files = newest.files.clone();
+fn merge(seen: &Version, local: &BTreeMap<String, String>, stored: &Version, now: Occasion) -> Result<Version> {
+    let has_missed_a_recovery = seen.store.is_some_and(|id| id != now.store) && stored.store == Some(now.store);
+    let newest = if has_missed_a_recovery {
+        &united(seen, stored)?
+    } else if stored.number >= seen.number {
+        stored
+    } else {
+        seen
+    };
+    let mut next = Version { store: Some(now.store), ..newest.clone() };
     for (name, own) in local.iter().filter(|(name, own)| seen.files.get(*name) != Some(own)) {
-        let hosts = |version: &Version| Hosts::parse(version.files.get(HOSTS).map_or("", String::as_str));
         let text = if name == HOSTS {
-            hosts(newest)?.with_changes(&hosts(seen)?, &Hosts::parse(own)?).text()
+            newest.hosts()?.with_changes(&seen.hosts()?, &Hosts::parse(own)?).text()
         } else {
             own.clone()
         };
-        files.insert(name.clone(), text);
+        if newest.files.get(name) != Some(&text) {
+            next.files.insert(name.clone(), text);
+            next.changed.insert(name.clone(), now.millis.max(newest.changed.get(name).map_or(0, |last| last + 1)));
+            next.number = newest.number + 1;
+        }
     }
-    Ok(Version { number: newest.number + u64::from(files != newest.files), files })
+    Ok(next)
+}
+
+/// The later of each secret and the hosts of both. A host that either has revoked stays out.
+fn united(before: &Version, after: &Version) -> Result<Version> {
+    let mut both = Version { number: before.number.max(after.number) + 1, ..after.clone() };
+    for (name, changed) in before.changed.iter().filter(|(name, changed)| Some(*changed) > after.changed.get(*name)) {
+        both.files.extend(before.files.get(name).map(|text| (name.clone(), text.clone())));
+        both.changed.insert(name.clone(), *changed);
+    }
+    both.files.insert(HOSTS.to_owned(), after.hosts()?.with_changes(&Hosts::default(), &before.hosts()?).text());
+    Ok(both)
 }
 
 fn seal(key: &LessSafeKey, version: &Version) -> Result<Vec<u8>> {
@@ -95,25 +135,50 @@ fn open(key: &LessSafeKey, value: &[u8]) -> Option<Version> {
         .ok()
 }
 
+// === impl Version ===
+
+impl Version {
+    fn hosts(&self) -> Result<Hosts> {
+        Hosts::parse(self.files.get(HOSTS).map_or("", String::as_str))
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
+    const NOW: Occasion = Occasion { store: 7, millis: 1_000 };
+
     fn version(number: u64, hosts: &str, secret: &str) -> Version {
         let hosts = Hosts::parse(hosts).unwrap().text();
-        Version { number, files: [(HOSTS.to_owned(), hosts), ("join-secret".to_owned(), secret.to_owned())].into() }
+        let files = [(HOSTS.to_owned(), hosts), ("join-secret".to_owned(), secret.to_owned())].into();
+        Version { number, files, store: Some(NOW.store), changed: BTreeMap::new() }
     }
 
     #[test]
     fn changes_of_two_servers_are_both_kept() {
         let (seen, local, stored) =
             (version(4, "a\nb\nc", "old"), version(0, "a\nb revoked\nd", "old"), version(5, "a\nb\nc\ne", "new"));
-        assert!(merge(&seen, &local.files, &stored).unwrap() == version(6, "a\nb revoked\nd\ne", "new"));
+        let (merged, expected) =
+            (merge(&seen, &local.files, &stored, NOW).unwrap(), version(6, "a\nb revoked\nd\ne", "new"));
+        assert_eq!((merged.number, merged.files), (expected.number, expected.files));
     }
 
     #[test]
     fn an_old_snapshot_lets_no_revoked_host_in_again() {
         let seen = version(4, "a revoked", "new");
-        assert!(merge(&seen, &seen.files, &version(3, "a", "old")).unwrap() == seen);
+        assert!(merge(&seen, &seen.files, &version(3, "a", "old"), NOW).unwrap() == seen);
+    }
+
+    #[test]
+    fn a_server_that_returns_after_a_recovery_undoes_no_revocation_and_no_renewal() {
+        let renewed = |millis| BTreeMap::from([("join-secret".to_owned(), millis)]);
+        let before = Version { store: Some(6), changed: renewed(500), ..version(9, "a\nb revoked\nc", "before") };
+        for (millis, secret) in [(100, "before"), (900, "after")] {
+            let after = Version { changed: renewed(millis), ..version(4, "a revoked\nb\nd", "after") };
+            let merged = merge(&before, &before.files, &after, NOW).unwrap();
+            assert_eq!(merged.files, version(0, "a revoked\nb revoked\nc\nd", secret).files);
+            assert!(merge(&after, &after.files, &merged, NOW).unwrap() == merged, "the others take it");
+        }
     }
 }
