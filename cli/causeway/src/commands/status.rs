@@ -150,18 +150,31 @@ async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::Mem
 
 /// What is wrong with voters of the store. Whoever restarts servers one by one must not go on meanwhile.
 async fn ill_voters(args: &Args) -> Option<String> {
+    if let Some(retired) = retired_member() {
+        return Some(format!("store members: {retired}"));
+    }
     let members = member_states(args, VOTERS_WITHIN).await?;
     let ill: Vec<String> =
         members.iter().filter(|it| !it.is_learner && !it.is_well()).map(ToString::to_string).collect();
     (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
 }
 
+/// The store does not list it any more, so nothing else would tell.
+fn retired_member() -> Option<&'static str> {
+    let layout = bootstrap::Layout::default();
+    let is_retired = layout.store().exists()
+        && super::downgrade::data_dir(&layout).is_ok_and(|data| kvstore_server::is_retired(&data));
+    is_retired.then_some("this server's member has stopped for good: run `causeway join ADDRESS TOKEN --server`")
+}
+
 /// A line for a store with several members.
 async fn members(args: &Args) -> Option<String> {
-    let members = member_states(args, MEMBERS_WITHIN).await?;
-    let msg = members.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let level = if members.iter().all(kvstore::MemberState::is_well) { State::Ok } else { State::Warning };
-    (!members.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
+    let (members, retired) = (member_states(args, MEMBERS_WITHIN).await?, retired_member());
+    let msg = retired.map(str::to_owned).into_iter().chain(members.iter().map(ToString::to_string));
+    let msg = msg.collect::<Vec<_>>().join(", ");
+    let is_well = retired.is_none() && members.iter().all(kvstore::MemberState::is_well);
+    let level = if is_well { State::Ok } else { State::Warning };
+    (!msg.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
 }
 
 /// Which probe results to print.

@@ -58,7 +58,7 @@ impl Platform {
                     .to_owned()
             }
             Self::Host => {
-                "systemctl restart causeway-store    # on that server; if it is lost for good, run `causeway kvstore \
+                "systemctl restart causeway-store    # on that server, or what `causeway status` says there; if it is lost for good, run `causeway kvstore \
                            member remove NAME` on another, and add a server"
                     .to_owned()
             }

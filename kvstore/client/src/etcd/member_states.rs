@@ -36,7 +36,8 @@ pub enum Progress {
     Unknown,
 }
 
-/// The members by name; none if the store does not list them within `limit`, or has only one and no other store answers at its endpoints.
+/// The members by name, or by URL if none lists them within `limit`. None if the store has only one, and no other store answers at its
+/// endpoints.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
     // The member that a client would choose may take connections and answer nothing.
     let mut sources = vec![config.clone()];
@@ -45,7 +46,18 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let listings = sources
         .iter()
         .map(|source| Box::pin(async move { client(source).await.map_err(drop)?.member_list().await.map_err(drop) }));
-    let Ok(Ok((list, _))) = timeout(limit, select_ok(listings)).await else { return Vec::new() };
+    let silent = |url: &String| MemberState {
+        name: url.clone(),
+        is_learner: false,
+        is_leader: false,
+        progress: Progress::Silent,
+    };
+    let list = match timeout(limit, select_ok(listings)).await {
+        Ok(Ok((list, _))) => list,
+        // Such as a user who may not read the client's key.
+        Ok(Err(())) => return Vec::new(),
+        Err(_) => return known.iter().map(silent).collect(),
+    };
     let members = list.members();
     let addresses = |url: &String| config.addresses(url).len();
     if members.len() < 2 && known_endpoints(config).iter().map(addresses).sum::<usize>() < 2 {
