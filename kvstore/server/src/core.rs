@@ -38,7 +38,7 @@ mod reads;
 mod request;
 mod room;
 mod snapshot;
-mod span;
+pub(crate) mod span;
 pub(crate) mod state;
 mod store;
 mod transfers;

@@ -6,11 +6,13 @@ mod source;
 mod tests;
 
 use std::{
+    ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
 };
 
 use crate::{
+    core::span::Span,
     disk::{DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
     driver::save,
     identity::identity,
@@ -69,6 +71,24 @@ pub enum SnapshotError {
 /// When the snapshot is incomplete, damaged, or has an unknown format version.
 pub fn summary(path: &Path) -> Result<Summary, SnapshotError> {
     Source::open(path, Checksum::IfThere)?.summary(path)
+}
+
+/// The snapshot's keys that begin with `prefix`.
+///
+/// # Errors
+/// As [`summary`].
+pub fn keys(path: &Path, prefix: &str) -> Result<Vec<String>, SnapshotError> {
+    let (state, _) = Source::open(path, Checksum::IfThere)?.state(path)?;
+    let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
+    let mut keys = Vec::new();
+    state.store.each(&from_prefix, state.store.revision(), |kv| {
+        if !kv.key.starts_with(prefix.as_bytes()) {
+            return ControlFlow::Break(());
+        }
+        keys.push(String::from_utf8_lossy(kv.key).into_owned());
+        ControlFlow::Continue(())
+    });
+    Ok(keys)
 }
 
 /// Creates the data directory of a new cluster with the snapshot's contents. Nothing is written before the whole

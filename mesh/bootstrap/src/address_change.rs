@@ -16,7 +16,7 @@ use model::NodeName;
 use netlink::Netlink;
 
 use crate::first_host::{Writer, host_of, store_certificate};
-use crate::servers::{authority, issue_member};
+use crate::servers::{OwnMember, authority, issue_member};
 use crate::{Address, Layout, files};
 
 /// How long the store has to answer at an address.
@@ -63,7 +63,8 @@ pub(crate) fn move_store(
     let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
     writer.replace_pair("store", &store_certificate(&authority(layout, "ca")?, new, node, &networks)?)?;
     if crate::may_have_other_servers(layout) {
-        issue_member(writer, layout, new, node)?;
+        // Former members listen to a recovered one only under the name by which they know it.
+        issue_member(writer, layout, new, OwnMember::read(layout)?.name.as_ref().unwrap_or(node))?;
     }
     for path in [layout.cluster(), layout.process("agent")] {
         replace(&path, &format!("ipv4-node: {old}\n"), &format!("ipv4-node: {new}\n"))?;

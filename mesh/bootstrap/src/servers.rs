@@ -7,6 +7,7 @@
 //! ```
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
+mod own_member;
 mod promotion;
 mod recovery;
 mod renewal;
@@ -31,6 +32,8 @@ use crate::first_host::{STORE_PORT, Writer, host_of, store_certificate};
 use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
+pub(crate) use own_member::OwnMember;
+use own_member::with_name;
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub use recovery::{Answering, ask_members, other_peer_urls, rejoin, set_data_aside, store_ids};
@@ -58,6 +61,15 @@ pub struct ServerKit {
     /// All operators must hand out the same ranges.
     operator_options: String,
     pool: Option<String>,
+}
+
+/// How many members the store has.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct MemberCount {
+    /// With this server's own, unless that was removed.
+    pub all: usize,
+    /// Those of other servers.
+    pub others: usize,
 }
 
 /// Lets this server's store have further members, and returns the token for them. The flag says that its options have
@@ -89,7 +101,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
-        let named = with_name(&options, node.as_str());
+        let named = with_name(&options, node);
         files::write_options(&layout.store(), &(named + &config_files::store_peers(&peer_url(address), &[], layout)))?;
     }
     Ok((token, lacks_peers))
@@ -128,7 +140,7 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     let members =
         tokio::time::timeout(STORE_TIMEOUT, add_learner(&root_config(layout)?, node, &peer_url(address))).await;
     let members = members.context("the store does not answer: it needs a majority of its members")??;
-    let store = with_name(&config_files::store(&client_url(address), STORE_PORT, layout), node.as_str());
+    let store = with_name(&config_files::store(&client_url(address), STORE_PORT, layout), node);
     files::write(
         &layout.store(),
         &(store + &config_files::store_peers(&peer_url(address), &members, layout)),
@@ -161,15 +173,15 @@ pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -
     Ok(())
 }
 
-/// The numbers of the store's voters and learners.
+/// The numbers of the store's members, learners included.
 ///
 /// # Errors
 ///
 /// When the store does not answer.
-pub async fn count_members(layout: &Layout) -> Result<(usize, usize)> {
-    let list = members(layout).await?;
-    let learners = list.members().iter().filter(|member| member.is_learner()).count();
-    Ok((list.members().len() - learners, learners))
+pub async fn count_members(layout: &Layout) -> Result<MemberCount> {
+    let (list, own) = (members(layout).await?, OwnMember::read(layout)?);
+    let others = list.members().iter().filter(|member| !own.is(member)).count();
+    Ok(MemberCount { all: list.members().len(), others })
 }
 
 /// Fails if a host runs a member of the store, and so has the key of root.
@@ -198,10 +210,12 @@ pub fn may_have_other_servers(layout: &Layout) -> bool {
 /// # Errors
 ///
 /// When the other voters would have no majority. Nothing is changed then.
-pub async fn prepare_removal(layout: &Layout, node: &NodeName) -> Result<()> {
+pub async fn prepare_removal(layout: &Layout) -> Result<()> {
+    let (list, own) = (members(layout).await?, OwnMember::read(layout)?);
+    let Some(own) = list.members().iter().find(|member| own.is(member)) else { return Ok(()) };
     let root = root_config(layout)?;
     let states = kvstore::member_states(&root, ASKING).await;
-    let others: Vec<_> = states.iter().filter(|member| member.name != node.as_str()).collect();
+    let others: Vec<_> = states.iter().filter(|member| member.name != own.name()).collect();
     let (learners, voters): (Vec<&MemberState>, Vec<_>) = others.iter().partition(|member| member.is_learner);
     let is_only_voter = voters.is_empty();
     let heirs = if is_only_voter { learners } else { voters };
@@ -226,11 +240,12 @@ pub async fn prepare_removal(layout: &Layout, node: &NodeName) -> Result<()> {
 /// # Errors
 ///
 /// When the store refuses, or does not answer.
-pub async fn remove_own_member(layout: &Layout, node: &NodeName) -> Result<()> {
+pub async fn remove_own_member(layout: &Layout) -> Result<()> {
+    let own = OwnMember::read(layout)?;
     let removing = async {
         let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
         let list = store.member_list().await?;
-        for member in list.members().iter().filter(|member| member.name() == node.as_str()) {
+        for member in list.members().iter().filter(|member| own.is(member)) {
             store.member_remove(member.id()).await?;
         }
         anyhow::Ok(())
@@ -323,20 +338,4 @@ fn client_url(address: Ipv4Addr) -> String {
 
 fn peer_url(address: Ipv4Addr) -> String {
     format!("https://{address}:{PEER_PORT}")
-}
-
-/// Names the member in `store.yaml`. The last line is ended too, however an editor has saved it, since options are appended.
-fn with_name(options: &str, name: &str) -> String {
-    let named = format!("name: \"{name}\"");
-    options.lines().flat_map(|line| [if line.trim_end() == "name: default" { &named } else { line }, "\n"]).collect()
-}
-
-#[cfg(test)]
-mod tests {
-    #[test]
-    fn an_edited_file_gets_the_name_and_can_be_appended_to() {
-        for saved in ["name: default\nbackup-dir: /b\n", "name: default \r\nbackup-dir: /b"] {
-            assert_eq!(super::with_name(saved, "a1"), "name: \"a1\"\nbackup-dir: /b\n");
-        }
-    }
 }

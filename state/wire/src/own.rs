@@ -25,8 +25,11 @@ pub use services::{
     services_prefix, services_turn_key,
 };
 
+/// Before the name of the cluster.
+pub const ROOT: &str = "causeway/v1/";
+
 pub fn prefix(cluster: &ClusterName) -> String {
-    format!("causeway/v1/{cluster}/")
+    format!("{ROOT}{cluster}/")
 }
 
 /// The path of the lock for the operators' leader election.
@@ -121,6 +124,11 @@ pub fn nodes_prefix(cluster: &ClusterName) -> String {
 
 pub fn node_key(cluster: &ClusterName, node: &NodeName) -> String {
     format!("{}{node}", nodes_prefix(cluster))
+}
+
+pub fn cluster_of_node_key(key: &str) -> Option<ClusterName> {
+    let cluster = key.strip_prefix(ROOT)?.split('/').next()?.parse().ok()?;
+    key.starts_with(&nodes_prefix(&cluster)).then_some(cluster)
 }
 
 /// The machine that holds a node name.

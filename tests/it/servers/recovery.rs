@@ -108,3 +108,67 @@ fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
     a4.run("$(cat /mnt/join)")?;
     says(a4, &format!("{} || true", add_pod("moved")), |added| added.contains("10.3.1."))
 }
+
+#[test]
+fn a_new_machine_takes_the_place_of_all_servers() {
+    on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
+        .stage("a cluster", begin)
+        .stage("three servers", grow)
+        .stage("a copy, and the loss of all", all_servers_are_lost)
+        .stage("wrong snapshots", wrong_snapshots_are_refused)
+        .stage("a new machine", a_new_machine_recovers)
+        .stage("former servers", former_servers_undo_nothing)
+        .run();
+}
+
+fn all_servers_are_lost(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("causeway kvstore snapshot save /mnt/store.snapshot; tar -C / -cf /mnt/etc.tar etc/causeway")?;
+    // The others count further than the copy will.
+    for _ in 0..3 {
+        let token = a2.run("causeway token --renew")?;
+        says(a1, "causeway token", |own| own == token)?;
+    }
+    a1.run("ip route show default | cut -d' ' -f3 >/mnt/gateway")?;
+    ["a1", "a2", "a3"].into_iter().try_for_each(|name| hosts.host(name)?.lose())
+}
+
+/// Regression: a store that had never admitted servers was replaced without `--force`.
+fn wrong_snapshots_are_refused(hosts: &Hosts) -> Result<()> {
+    let b1 = hosts.host("b1")?;
+    b1.run("causeway up --cluster-name beta; causeway kvstore snapshot save /mnt/beta.snapshot")?;
+    refuses(b1, "causeway recover --snapshot /mnt/beta.snapshot", "nothing is changed: the store works")?;
+    refuses(b1, "causeway recover --snapshot /mnt/store.snapshot --force", "of cluster alpha, and this is beta")?;
+    b1.run("causeway leave --force").map(drop)
+}
+
+/// Regression: a reader that had gone ended the command while the store was stopped.
+fn a_new_machine_recovers(hosts: &Hosts) -> Result<()> {
+    hosts.host("b1")?.run(
+        "tar -C / -xf /mnt/etc.tar
+         causeway recover --snapshot /mnt/store.snapshot --address 192.168.50.35 2> >(true)
+         causeway token --revoke a4; causeway token --server --renew >/mnt/token",
+    )?;
+    has_voters(hosts.host("b1")?, &["a1"])
+}
+
+/// Regressions: the copy did not tell whom to stop. The member's certificate had the machine's name, so no server could join. A former server brought the old token back
+/// and let the revoked host in. `leave` removed the member that had the host's name.
+fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
+    let (a1, a2, b1) = (hosts.host("a1")?, hosts.host("a2")?, hosts.host("b1")?);
+    const PLUG_IN: &str = "ip link set eth0 up; ip route replace default via $(cat /mnt/gateway)";
+    let join = "causeway join --server 192.168.50.35 $(cat /mnt/token)";
+    a2.run(&format!("{PLUG_IN}; systemctl start causeway-store causeway-join causeway-agent || true"))?;
+    says(a2, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
+    a2.run(join)?;
+    for host in [a2, b1] {
+        says(host, "cat /etc/causeway/pki/hosts", |known| known.contains("a4 revoked"))?;
+    }
+    b1.run("causeway token --server | cmp - /mnt/token")?;
+    a1.run(PLUG_IN)?;
+    refuses(a1, join, "the store's member a1 is another machine")?;
+    a1.run("causeway leave")?;
+    says(b1, "causeway kvstore member list", |list| list.contains(", a1, ") && list.contains(", a2, "))?;
+    b1.run("causeway kvstore member remove a2")?;
+    says(a2, "causeway status --brief || true", |brief| brief.contains("this server's member has stopped for good"))
+}

@@ -77,9 +77,9 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     if tokio::task::block_in_place(|| bootstrap::enable(units))? == Started::Yes && is_server {
         args.host.wait_ready(since).await?;
     }
-    let (voters, learners) = bootstrap::count_members(&layout).await?;
-    eprintln!("this host is a server, and the store has {} members", voters + learners);
-    if (voters + learners) % 2 == 0 {
+    let members = bootstrap::count_members(&layout).await?;
+    eprintln!("this host is a server, and the store has {} members", members.all);
+    if members.all % 2 == 0 {
         eprintln!("its member votes once there is one more: only an odd number of voters survives more failures");
     }
     Ok(ExitCode::SUCCESS)

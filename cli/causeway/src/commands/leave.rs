@@ -49,9 +49,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     let has_own_etcd = layout.has_own_etcd();
     let counted = match bootstrap::may_have_other_servers(&layout) && !has_own_etcd {
         true => bootstrap::count_members(&layout).await,
-        false => Ok((0, 0)),
+        false => Ok(bootstrap::MemberCount::default()),
     };
-    let has_other_servers = counted.as_ref().is_ok_and(|(voters, learners)| voters + learners > 1);
+    let has_other_servers = counted.as_ref().is_ok_and(|members| members.others > 0);
     if !args.force {
         counted.context(
             "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
@@ -66,7 +66,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
-    if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout, &node).await {
+    if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout).await {
         ensure!(args.force, "nothing is changed: {error:#}; bring the other servers back, or repeat with --force");
     }
     let store_data = super::downgrade::data_dir(&layout).ok().filter(|chosen| *chosen != layout.store_data);
@@ -89,7 +89,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     if has_other_servers || has_own_etcd {
         clustermesh_commands::withdraw_readers(&layout).await?;
     }
-    if has_other_servers && let Err(error) = bootstrap::remove_own_member(&layout, &node).await {
+    if has_other_servers && let Err(error) = bootstrap::remove_own_member(&layout).await {
         ensure!(
             args.force,
             "the store does not let this host's member go: {error:#}; `causeway up` starts the host again"

@@ -2,6 +2,7 @@
 //!
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
+use std::collections::BTreeSet;
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -111,6 +112,9 @@ impl Recovery {
         bootstrap::check_set_up(layout, options)?;
         let data = super::downgrade::data_dir(layout)?;
         let saved = snapshot.as_deref().map(snapshot::summary).transpose()?.map(|summary| summary.revision);
+        if let Some(file) = &snapshot {
+            check_origin(file, layout)?;
+        }
         ensure!(
             saved.is_some() || kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data),
             "{} has no data to go on from: run the command on another server, or give --snapshot",
@@ -126,7 +130,7 @@ impl Recovery {
             Some(revision) => revision,
             None => stored_revision(&data).await?,
         };
-        if let Some(host) = would_go_on(&members, options.node.as_str()) {
+        if let Some(host) = would_go_on(&members) {
             bail!(
                 "nothing is changed: this server is no member of the store on {host}, so that would go on as a second one. Run the \
                  command there, or first run `systemctl disable --now causeway-store` on all servers of that store"
@@ -134,7 +138,7 @@ impl Recovery {
         }
         if let Some(objection) = objection(&members, saved.is_none().then_some(kept)).filter(|_| !force) {
             bail!(
-                "nothing is changed: {objection}. `causeway recover --force` goes on all the same; the other members then stop"
+                "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
             );
         }
         eprintln!("{}", losses(&members, kept));
@@ -196,9 +200,21 @@ impl Recovery {
 }
 
 /// The host of a member that no longer listens to this server, and so cannot be told to stop.
-fn would_go_on<'a>(members: &'a [Answering], node: &str) -> Option<&'a str> {
-    let lacks_this_one = |member: &&Answering| member.members.iter().all(|name| name != node);
-    members.iter().filter(|member| !member.is_own).find(lacks_this_one).map(|member| member.host.as_str())
+fn would_go_on(members: &[Answering]) -> Option<&str> {
+    members.iter().find(|member| !member.is_own && !member.knows_this_server).map(|member| member.host.as_str())
+}
+
+/// With the data of another cluster, all hosts would lose their ranges of addresses.
+fn check_origin(file: &Path, layout: &Layout) -> Result<()> {
+    let own = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
+    let keys = snapshot::keys(file, wire::own::ROOT)?;
+    let clusters: BTreeSet<_> = keys.iter().filter_map(|key| wire::own::cluster_of_node_key(key)).collect();
+    match clusters.first().filter(|_| !clusters.contains(&own)) {
+        Some(other) => {
+            bail!("nothing is changed: {} is a snapshot of cluster {other}, and this is {own}", file.display())
+        }
+        None => Ok(()),
+    }
 }
 
 /// That of a member that does not answer. systemd starts one that fails again and again, and each time it has the lock for a moment.
@@ -227,6 +243,9 @@ fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String>
              --server`",
             working.host
         ));
+    }
+    if own_revision.is_none() && members.iter().any(|member| member.has_leader) {
+        return Some("the store works, and the snapshot would take the place of its data".to_owned());
     }
     let (own, furthest) = (own_revision?, others().max_by_key(|member| member.revision)?);
     (furthest.revision > own).then(|| {
@@ -258,20 +277,22 @@ mod tests {
             cluster_id: 7,
             revision,
             has_leader,
-            members: vec!["a1".into(), "a2".into()],
+            knows_this_server: true,
         }
     }
 
     #[test]
     fn a_server_that_the_others_have_removed_cannot_replace_their_store() {
-        assert_eq!(would_go_on(&[member("a2", 5, true)], "a1"), None);
-        assert_eq!(would_go_on(&[member("own", 5, false), member("a2", 5, false)], "a3"), Some("a2"));
+        assert_eq!(would_go_on(&[member("a2", 5, true)]), None);
+        let without = Answering { knows_this_server: false, ..member("a2", 5, false) };
+        assert_eq!(would_go_on(&[member("own", 5, false), without]), Some("a2"));
     }
 
     #[test]
     fn a_working_store_and_a_member_with_later_writes_are_objections() {
         assert_eq!(objection(&[member("own", 5, true)], Some(5)), None, "a run that was cut short is repeated");
         assert!(objection(&[member("a2", 5, true)], Some(5)).unwrap().contains("the store works"));
+        assert!(objection(&[member("own", 5, true)], None).unwrap().contains("the store works"));
         let survivors = [member("own", 5, false), member("a2", 9, false)];
         assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
         assert_eq!(objection(&survivors, None), None);

@@ -8,7 +8,7 @@ use anyhow::Result;
 use etcd_client::{Client, Member};
 use kvstore::EtcdConfig;
 
-use super::recovery::note_store_id;
+use super::recovery::note_store;
 use super::{MEMBERS_CA, STORE_TIMEOUT, is_in_sync};
 
 const EVERY: Duration = Duration::from_secs(1);
@@ -22,14 +22,14 @@ pub enum Promotion {
     All,
 }
 
-/// Also notes the ID of the store, for a recovery. Never returns.
+/// Also notes the ID and the members of the store, for a recovery. Never returns.
 pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Client) {
     let reach = |learner: &Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
     loop {
         tokio::time::sleep(EVERY).await;
         let promoting = async {
-            if let Err(error) = note_store_id(&pki, &mut store).await {
-                tracing::debug!(error = format!("{error:#}"), "the ID of the store is not noted");
+            if let Err(error) = note_store(&pki, &mut store).await {
+                tracing::debug!(error = format!("{error:#}"), "the store is not noted");
             }
             promote_learners(&mut store, Promotion::ToOddNumber, reach).await
         };

@@ -13,7 +13,11 @@ use netlink::Netlink;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
-use super::{ASKING, STORE_TIMEOUT, add_learner, may_have_other_servers, peer_url, root_config};
+use super::{
+    ASKING, OwnMember, STORE_TIMEOUT, add_learner, issue_member, may_have_other_servers, peer_url, root_config,
+    with_name,
+};
+use crate::accounts::ROOT;
 use crate::address_change::{Move, lost_address, move_store};
 use crate::first_host::{STORE_PORT, Writer, host_of};
 use crate::{Address, Layout, files};
@@ -22,6 +26,8 @@ use crate::{Address, Layout, files};
 const ASIDE: &str = "before-";
 /// The file in `pki/` with the IDs that the cluster's store has had, a line each. A lost disk and a snapshot do not tell them.
 const STORE_IDS: &str = "store-ids";
+/// The file in `pki/` with the peer URLs of the members, a line each, so that a copy of `/etc/causeway` tells who must be stopped.
+const STORE_PEERS: &str = "store-peers";
 const INITIAL_CLUSTER: &str = "initial-cluster:";
 
 /// A member that answers.
@@ -37,8 +43,8 @@ pub struct Answering {
     pub revision: i64,
     /// Whether its store works.
     pub has_leader: bool,
-    /// The names of its store's members.
-    pub members: Vec<String>,
+    /// Whether its store has this server's member.
+    pub knows_this_server: bool,
 }
 
 /// Asks each member that this server has heard of.
@@ -47,21 +53,20 @@ pub struct Answering {
 ///
 /// When this host's files cannot be read.
 pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
-    if !may_have_other_servers(layout) {
-        return Ok(Vec::new());
-    }
-    let root = root_config(layout)?;
+    let root = admin_config(layout)?;
+    let own_member = OwnMember::read(layout)?;
     let own: Vec<IpAddr> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect();
     let mut asking = JoinSet::new();
     for host in known_hosts(layout)? {
         let (config, is_own) = (only_at(&root, &host), host.parse().is_ok_and(|ip| own.contains(&ip)));
+        let own_member = own_member.clone();
         asking.spawn(timeout(ASKING, async move {
             let mut store = kvstore::member_client(&config).await.ok()?;
             let status = store.status().await.ok()?;
             let list = store.member_list().await.ok()?;
-            let members = list.members().iter().map(|member| member.name().to_owned()).collect();
+            let knows_this_server = list.members().iter().any(|member| own_member.is(member));
             let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
-            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0, members })
+            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0, knows_this_server })
         }));
     }
     let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
@@ -84,11 +89,18 @@ pub fn other_peer_urls(layout: &Layout) -> Result<Vec<String>> {
     Ok(urls.filter(|url| !own.contains(url)).collect())
 }
 
+/// A cluster that began without users in its store has no root.
+fn admin_config(layout: &Layout) -> Result<EtcdConfig> {
+    if layout.pair(ROOT).0.exists() { root_config(layout) } else { Ok(kvstore::load_config(&layout.store_client())?) }
+}
+
 fn known_hosts(layout: &Layout) -> Result<BTreeSet<String>> {
-    let (root, options) = (root_config(layout)?, files::read(&layout.store())?.unwrap_or_default());
+    let (root, options) = (admin_config(layout)?, files::read(&layout.store())?.unwrap_or_default());
     let first_members = options.lines().filter_map(|line| line.strip_prefix(INITIAL_CLUSTER));
     let first_members = first_members.flat_map(|list| list.split(',')).map(str::to_owned);
-    let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(first_members);
+    let peers = files::read(&layout.pki().join(STORE_PEERS))?.unwrap_or_default();
+    let noted = first_members.chain(peers.lines().map(str::to_owned));
+    let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(noted);
     Ok(urls.map(|url| host_of(&url).to_owned()).collect())
 }
 
@@ -102,8 +114,14 @@ pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
     Ok(text.lines().filter_map(|line| u64::from_str_radix(line.trim(), 16).ok()).collect())
 }
 
-pub(super) async fn note_store_id(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
-    let id = store.member_list().await?.header().context("the answer has no header")?.cluster_id();
+/// Notes the store's ID and its members.
+pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
+    let list = store.member_list().await?;
+    let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
+    if files::read(&pki.join(STORE_PEERS))?.as_ref() != Some(&peers) {
+        files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
+    }
+    let id = list.header().context("the answer has no header")?.cluster_id();
     let known = store_ids(pki)?;
     if known.contains(&id) {
         return Ok(());
@@ -164,7 +182,17 @@ pub async fn rejoin(
             server.host
         );
     }
-    for id in list.members().iter().filter(|member| member.name() == node.as_str()).map(Member::id) {
+    let own = OwnMember::read(layout)?;
+    let is_namesake = |member: &&Member| member.name() == node.as_str();
+    if let Some(namesake) = list.members().iter().filter(is_namesake).find(|member| !own.is(member)) {
+        bail!(
+            "nothing is changed: the store's member {node} is another machine, at {}. Give this one another host name, or, if that \
+             one is gone, run `causeway kvstore member remove {node}` on a server",
+            namesake.peer_urls().join(", ")
+        );
+    }
+    // One without a name is the learner that an earlier attempt has added.
+    for id in list.members().iter().filter(|member| own.is(member) && !member.name().is_empty()).map(Member::id) {
         let removed = timeout(STORE_TIMEOUT, store.member_remove(id)).await.with_context(silent)?;
         removed.context("nothing is changed: the store does not let this host's former member go")?;
     }
@@ -173,9 +201,10 @@ pub async fn rejoin(
     if let Some(old) = lost {
         move_store(&mut Writer::new(layout), layout, node, Move { old, new: address })?;
     }
+    issue_member(&mut Writer::new(layout), layout, address, node)?;
     let members =
         timeout(STORE_TIMEOUT, add_learner(&root, node, &url)).await.context("the store does not answer")??;
-    let options = files::read(&layout.store())?.unwrap_or_default();
+    let options = with_name(&files::read(&layout.store())?.unwrap_or_default(), node);
     let kept: String =
         options.lines().filter(|line| !line.starts_with(INITIAL_CLUSTER)).flat_map(|line| [line, "\n"]).collect();
     files::write_options(&layout.store(), &format!("{kept}{INITIAL_CLUSTER} \"{}\"\n", members.join(",")))?;

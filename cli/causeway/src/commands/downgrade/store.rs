@@ -23,13 +23,13 @@ pub(super) struct Plan {
 
 impl Plan {
     pub(super) async fn read(layout: &Layout) -> Result<Self> {
-        let (voters, learners) =
+        let members =
             bootstrap::count_members(layout).await.context("nothing is changed: count the store's members")?;
         ensure!(
-            voters + learners == 1,
+            members.all == 1,
             "nothing is changed: the store has {} members, and 0.2.0 knows only one. Keep one server: on each other, move the \
              pods away, run `causeway leave`, and `causeway join` without --server",
-            voters + learners
+            members.all
         );
         let data = data_dir(layout)?;
         ensure!(
