@@ -12,6 +12,8 @@ mod cluster;
 mod echo;
 #[path = "store/h2load.rs"]
 mod h2load;
+#[path = "store/large.rs"]
+mod large;
 #[path = "store/leases.rs"]
 mod leases;
 #[path = "store/lists.rs"]
@@ -42,7 +44,7 @@ use anyhow::Result;
 /// A row of the table: its name, and what takes it.
 type Row = (&'static str, fn() -> Result<()>);
 
-const ROWS: [Row; 12] = [
+const ROWS: [Row; 13] = [
     ("puts", unary::puts),
     ("single", unary::single),
     ("ranges", unary::ranges),
@@ -55,6 +57,7 @@ const ROWS: [Row; 12] = [
     ("secured", secured::run),
     ("silent", silent::run),
     ("members", members::run),
+    ("large", large::run),
 ];
 
 fn main() -> Result<()> {

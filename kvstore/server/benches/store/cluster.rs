@@ -1,5 +1,6 @@
 //! Three members of one side, with their default timeouts.
 
+use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
@@ -15,7 +16,7 @@ use crate::server::{self, Side};
 pub(crate) struct Cluster {
     members: Vec<(Command, Child)>,
     pub(crate) ports: [u16; 3],
-    _dir: TempDir,
+    dir: TempDir,
 }
 
 pub(crate) fn url(port: u16) -> String {
@@ -52,7 +53,7 @@ impl Cluster {
                 command.arg("--quota-backend-bytes=8589934592").stdout(Stdio::null()).stderr(Stdio::null()).spawn()?;
             members.push((command, child));
         }
-        let cluster = Self { members, ports, _dir: dir };
+        let cluster = Self { members, ports, dir };
         for at in 0..3 {
             cluster.serving(at).await?;
         }
@@ -96,6 +97,15 @@ impl Cluster {
         let (command, child) = &mut self.members[at];
         *child = command.spawn()?;
         Ok(())
+    }
+
+    pub(crate) fn data_dir(&self, at: usize) -> PathBuf {
+        self.dir.path().join(format!("m{at}"))
+    }
+
+    /// Anonymous memory of one member, in megabytes.
+    pub(crate) fn memory_of(&self, at: usize) -> Result<f64> {
+        Ok(server::memory(&self.members[at].1)?.0)
     }
 
     /// Of all members.

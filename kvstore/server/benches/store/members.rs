@@ -10,7 +10,7 @@ use nix::sys::signal::Signal;
 use crate::client::{Client, put};
 use crate::cluster::{Cluster, until, url};
 use crate::h2load::{self, Shape};
-use crate::report::{compare, pairs};
+use crate::report::{compare, line, pairs};
 use crate::server::Side;
 
 const PUT: &str = "/etcdserverpb.KV/Put";
@@ -29,8 +29,11 @@ const FIGURES: [(&str, &str, Option<f64>); 7] = [
     ("longest gap of writes in a rolling restart", "s", None),
     ("from killing the leader to the next write", "s", Some(1.0)),
     ("catching up with 1,000,000 puts", "s", None),
-    ("anonymous memory of all members with those keys", "MB", None),
+    ("anonymous memory of all members with those keys", "MB", Some(0.6)),
 ];
+
+/// The place of the rolling restart among the figures.
+const ROLLING: usize = 3;
 
 pub(crate) fn run() -> Result<()> {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
@@ -40,6 +43,8 @@ pub(crate) fn run() -> Result<()> {
         let ours = if round % 2 == 1 { Some(take(Side::Ours)?) } else { None };
         taken.push((take(Side::Etcd)?, ours.map_or_else(|| take(Side::Ours), Ok)?));
     }
+    let worst_gap = taken.iter().map(|(_, ours)| ours[ROLLING]).fold(0.0, f64::max);
+    line("three members: longest gap of writes in all rolling restarts", worst_gap, "s", Some(0.1));
     FIGURES.iter().enumerate().try_for_each(|(at, (name, unit, aim))| {
         let values: Vec<_> = taken.iter().map(|(etcd, ours)| (etcd[at], ours[at])).collect();
         compare(&format!("three members: {name}"), unit, *aim, &values)
@@ -84,7 +89,7 @@ async fn measure(side: Side) -> Result<[f64; 7]> {
 }
 
 /// What this member has applied.
-async fn revision(client: &Client) -> Result<i64> {
+pub(crate) async fn revision(client: &Client) -> Result<i64> {
     let read = client.range(pb::RangeRequest { key: "a".into(), serializable: true, ..Default::default() }).await?;
     Ok(read.header.context("an answer has a header")?.revision)
 }
