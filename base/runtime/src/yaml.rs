@@ -9,12 +9,14 @@
 mod aliases;
 mod explain;
 mod lenient;
+mod write;
 
 use serde::de::DeserializeOwned;
 
 pub use aliases::{Aliases, MAX_DEPTH};
 pub use explain::{Quoting, cause, odd_space};
 pub use lenient::respell;
+pub use write::to_string;
 
 /// Why a text cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

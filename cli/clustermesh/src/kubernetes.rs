@@ -59,7 +59,7 @@ impl Helm {
     async fn apply(&self, changes: &[Change<'_>], parallel: usize) -> Result<bool> {
         if self.dry_run {
             for Change { installation, values, .. } in changes {
-                let text = serde_saphyr::to_string(&values::of_mesh(values))?;
+                let text = runtime::yaml::to_string(&values::of_mesh(values))?;
                 print(&format!("---\n# Helm values for context {:?}\n{text}", installation.cluster.context))?;
             }
             return Ok(false);

@@ -86,7 +86,7 @@ impl Output {
                 let text = jsonpath::render(template, &serde_json::to_value(value)?).map_err(anyhow::Error::msg)?;
                 print(&format!("{text}\n"))
             }
-            _ => print(&serde_saphyr::to_string(value)?),
+            _ => print(&runtime::yaml::to_string(value)?),
         }
     }
 }

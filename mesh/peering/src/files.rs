@@ -69,7 +69,7 @@ impl Invitation {
              # On the first host of {to}:\n\
              #   causeway clustermesh join FILE > reply\n"
         );
-        Ok(format!("{head}kind: {INVITATION}\n{}", serde_saphyr::to_string(self)?))
+        Ok(format!("{head}kind: {INVITATION}\n{}", yaml::to_string(self)?))
     }
 
     /// Names the invitation without giving its token away.
@@ -103,7 +103,7 @@ impl Reply {
              # On the first host of {to}:\n\
              #   causeway clustermesh accept FILE\n"
         );
-        Ok(format!("{head}kind: {REPLY}\n{}", serde_saphyr::to_string(self)?))
+        Ok(format!("{head}kind: {REPLY}\n{}", yaml::to_string(self)?))
     }
 
     /// What people compare.

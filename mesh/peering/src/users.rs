@@ -40,7 +40,7 @@ impl Users {
     pub fn text(&self) -> Result<String> {
         let head = "# Who may read this cluster; the API server looks every two seconds.\n\
                     # `causeway clustermesh` adds users; `disconnect` moves them to those that stay out.\n";
-        Ok(format!("{head}{}", serde_saphyr::to_string(self)?))
+        Ok(format!("{head}{}", runtime::yaml::to_string(self)?))
     }
 
     /// The names of the users that may read.

@@ -124,7 +124,7 @@ impl Install {
     /// Runs Helm with a verb, a flag and the release. Returns whether the cluster was changed.
     async fn apply(&self, cluster: &Cluster, chart: &Chart, words: &[&str; 3], values: &Value) -> Result<bool> {
         if self.dry_run_helm_values {
-            return print(&serde_saphyr::to_string(values)?).map(|()| false);
+            return print(&runtime::yaml::to_string(values)?).map(|()| false);
         }
         let folder = helm::folder()?;
         helm::write(folder.path(), "values.json", values.to_string().as_bytes())?;

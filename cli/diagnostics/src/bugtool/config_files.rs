@@ -55,7 +55,7 @@ fn manifests(path: &Path, text: &str) -> Option<String> {
         count => format!("# left out, because the agent does not use it: {count} of the documents\n"),
     };
     for object in &found.objects {
-        shown = shown + "---\n" + &serde_saphyr::to_string(object).ok()?;
+        shown = shown + "---\n" + &runtime::yaml::to_string(object).ok()?;
     }
     Some(shown)
 }
@@ -75,7 +75,7 @@ fn client(text: &str, secrets: &mut dyn FnMut(&str)) -> Option<String> {
             }
         }
     }
-    serde_saphyr::to_string(&Value::Object(shown)).ok()
+    runtime::yaml::to_string(&Value::Object(shown)).ok()
 }
 
 /// The file next to a client configuration that assigns address ranges to the cluster.
@@ -101,7 +101,7 @@ fn other(path: &Path, text: &str, secrets: &mut dyn FnMut(&str)) -> Option<Strin
     match documents {
         Some(documents) if documents.iter().any(|document| document.get("kind").is_some()) => manifests(path, text),
         Some(documents) if !documents.is_empty() && documents.iter().all(is_structure) => {
-            let documents = documents.into_iter().map(|document| serde_saphyr::to_string(&clean(document, secrets)));
+            let documents = documents.into_iter().map(|document| runtime::yaml::to_string(&clean(document, secrets)));
             Some(documents.collect::<Result<Vec<_>, _>>().ok()?.join("---\n"))
         }
         _ if says => None,
@@ -129,7 +129,7 @@ fn clean(value: Value, secrets: &mut dyn FnMut(&str)) -> Value {
         Value::Array(values) => Value::Array(values.into_iter().map(|value| clean(value, secrets)).collect()),
         Value::String(text) if text.contains(['\n', '{', '[']) => match runtime::yaml::from_str::<Value>(&text) {
             Ok(inner) if inner.is_object() || inner.is_array() => {
-                serde_saphyr::to_string(&clean(inner, secrets)).unwrap_or_else(|_| GONE.to_owned()).into()
+                runtime::yaml::to_string(&clean(inner, secrets)).unwrap_or_else(|_| GONE.to_owned()).into()
             }
             _ => runtime::replace_passwords(&text, GONE, secrets).into(),
         },

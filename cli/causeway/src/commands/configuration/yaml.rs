@@ -39,7 +39,7 @@ fn scalar(value: &str) -> String {
         return value.to_owned();
     }
     // A long text is folded, and only its first line would be a comment.
-    let text = serde_saphyr::to_string(&value).map(|text| text.trim_end().to_owned());
+    let text = runtime::yaml::to_string(&value).map(|text| text.trim_end().to_owned());
     text.ok().filter(|text| !text.contains('\n')).unwrap_or_else(|| format!("{value:?}"))
 }
 

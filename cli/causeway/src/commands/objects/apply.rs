@@ -114,7 +114,7 @@ fn valid_objects(files: &[File], options: &ParseOptions) -> Result<BTreeMap<Stri
 }
 
 fn difference(name: &str, before: Option<&Value>, after: &Value) -> Result<String> {
-    let (before, after) = (before.map(serde_saphyr::to_string).transpose()?, serde_saphyr::to_string(after)?);
+    let (before, after) = (before.map(runtime::yaml::to_string).transpose()?, runtime::yaml::to_string(after)?);
     let before = before.unwrap_or_default();
     let lines = similar::TextDiff::configure().timeout(DIFF_TIME).diff_lines(&before, &after);
     Ok(lines.unified_diff().header(&format!("store/{name}"), &format!("files/{name}")).to_string())

@@ -114,7 +114,7 @@ impl Suggest {
             suggestion.policies.append(&mut suggestion.test);
         }
         if let Form::Table = output.output {
-            let documents = suggestion.policies.iter().map(serde_saphyr::to_string).collect::<Result<Vec<_>, _>>()?;
+            let documents = suggestion.policies.iter().map(runtime::yaml::to_string).collect::<Result<Vec<_>, _>>()?;
             let limits: String =
                 suggestion.limits.iter().map(|limit| format!("# Note: {}\n", runtime::printable(limit))).collect();
             print(&format!("{HEADING}{limits}{}", documents.join("---\n")))?;

@@ -59,7 +59,7 @@ mod tests {
     }
 
     fn manifest(object: &Value) -> Manifest {
-        Manifest(format!("---\nkind: DaemonSet\n{{\n---\n{}", serde_saphyr::to_string(object).unwrap()))
+        Manifest(format!("---\nkind: DaemonSet\n{{\n---\n{}", runtime::yaml::to_string(object).unwrap()))
     }
 
     #[test]
