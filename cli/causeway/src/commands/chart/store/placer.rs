@@ -68,6 +68,8 @@ impl Placer {
         let connection = Connection::open(&self.record.api_server).await?;
         let mut memory = Memory::default();
         if self.once {
+            // A record that asks for no change needs no access to the store.
+            memory.checked_at = Some(runtime::now());
             return self.step(&connection, &mut memory).await.map(|()| ExitCode::SUCCESS);
         }
         let (certified, is_certified) = oneshot::channel();
