@@ -113,6 +113,9 @@ pub(super) fn cause(error: pb::Error) -> Cause {
         "OutOfRange" | "ResourceExhausted" if has("message") && (has("large") || has("larger")) => {
             Cause::TooLarge(text)
         }
+        "ResourceExhausted" if has("database space exceeded") => {
+            Cause::Overloaded(format!("{text}; make room, then run `causeway kvstore alarm disarm`"))
+        }
         "ResourceExhausted" => Cause::Overloaded(text),
         "PermissionDenied" => Cause::PermissionDenied(text),
         "Unauthenticated" => Cause::Unauthenticated(text),
