@@ -53,8 +53,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         (false, false) => bootstrap::current(&layout)?,
     };
     if args.renew
-        && bootstrap::may_have_other_servers(&layout)
         && let Err(error) = bootstrap::share_secrets(&layout).await
+        && bootstrap::may_have_other_servers(&layout)
     {
         eprintln!("warning: the other servers take the old token until the store is back: {error:#}");
     }

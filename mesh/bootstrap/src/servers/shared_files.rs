@@ -19,8 +19,9 @@ use crate::files;
 use crate::hosts::{self, Hosts};
 
 /// Files of `pki/`. The last one is this module's own.
-pub(super) const NAMES: [&str; 4] = [HOSTS, "join-secret", super::SECRET, SEEN];
+pub(super) const NAMES: [&str; 4] = [HOSTS, JOIN_SECRET, super::SECRET, SEEN];
 const HOSTS: &str = "hosts";
+const JOIN_SECRET: &str = "join-secret";
 const SEEN: &str = "shared.json";
 /// Hosts may read nothing here.
 const KEY: &str = "causeway-servers/v1/files";
@@ -43,15 +44,14 @@ struct Occasion {
     millis: u64,
 }
 
-/// Publishes this server's changes, and takes those of the others. Does nothing on a server that has none beside it.
+/// Publishes this server's changes, and takes those of the others. An only server does so too, for the copy of its files
+/// that is older than the snapshot with which it comes back.
 ///
 /// # Errors
 ///
 /// When the store does not answer, or another server was faster. The next call goes on.
 pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
-    let Some(secret) = files::read(&pki.join(super::MEMBERS_CA).with_extension("key"))? else { return Ok(()) };
-    let digest = ring::digest::digest(&ring::digest::SHA256, secret.as_bytes());
-    let key = LessSafeKey::new(UnboundKey::new(&CHACHA20_POLY1305, digest.as_ref()).map_err(|_| anyhow!("no key"))?);
+    let Some(key) = sealing_key(pki)? else { return Ok(()) };
     let (seen, local) = hosts::locked(pki, || read(pki))?;
     let found = store.get(KEY, None).await.context("read what the servers share")?;
     let stored = found.kvs().first().and_then(|kv| open(&key, kv.value())).unwrap_or_default();
@@ -76,6 +76,17 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
         }
         files::write(&pki.join(SEEN), &serde_json::to_string(&next)?, files::PRIVATE)
     })
+}
+
+/// `None` where no host joins, and for an only server with an etcd of the cluster's owner.
+fn sealing_key(pki: &Path) -> Result<Option<LessSafeKey>> {
+    let admits_hosts = pki.join(JOIN_SECRET).exists() && !crate::own_etcd::is_used(pki);
+    let of_members = files::read(&pki.join(super::MEMBERS_CA).with_extension("key"))?;
+    let secret = if of_members.is_none() && admits_hosts { files::read(&pki.join("ca.key"))? } else { of_members };
+    let Some(secret) = secret else { return Ok(None) };
+    let digest = ring::digest::digest(&ring::digest::SHA256, secret.as_bytes());
+    let key = UnboundKey::new(&CHACHA20_POLY1305, digest.as_ref()).map_err(|_| anyhow!("no key"))?;
+    Ok(Some(LessSafeKey::new(key)))
 }
 
 fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
