@@ -9,6 +9,7 @@ use std::process::ExitCode;
 use anyhow::{Context, Result, bail, ensure};
 use cli_support::kubernetes::Options as Kubernetes;
 use cli_support::output::print;
+use kvstore_server::FormerMembers;
 use kvstore_server::private_file::PrivateFile;
 use kvstore_server::snapshot::{Restore, Summary, restore, summary};
 
@@ -127,7 +128,8 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
         } => {
             ensure!(bump_revision >= 0, "--bump-revision {bump_revision} would decrease the revision: give 0 or more");
             // Only root reads them, and only a server has any.
-            let former_clusters = bootstrap::store_ids(&bootstrap::Layout::default().pki()).unwrap_or_default();
+            let layout = bootstrap::Layout::default();
+            let former_clusters = bootstrap::store_ids(&layout.pki()).unwrap_or_default();
             let to = Restore {
                 data_dir: data_dir.context("give --data-dir or --context")?,
                 initial_cluster_token,
@@ -140,6 +142,8 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
             let done = restore(&file, &to)?;
             print(&format!("restored into {}\n", to.data_dir.display()))?;
             if !to.former_clusters.is_empty() {
+                let former = FormerMembers::with(&to.data_dir, bootstrap::known_peer_urls(&layout)?);
+                former.write(&to.data_dir).context("note the former members")?;
                 eprintln!(
                     "note: if this server's store starts on it, the other members stop, and their later writes are lost. They come \
                      back by `causeway join ADDRESS TOKEN --server`"

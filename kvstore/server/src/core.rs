@@ -42,6 +42,7 @@ pub(crate) mod span;
 pub(crate) mod state;
 mod store;
 mod transfers;
+mod warnings;
 mod watch;
 
 #[cfg(test)]
@@ -74,6 +75,7 @@ pub(crate) use request::{LeaseCall, Read, Request, StreamRequest};
 pub(crate) use snapshot::SnapshotMeta;
 pub(crate) use store::VersionPlace;
 pub(crate) use transfers::Transfer;
+pub(crate) use warnings::SecondStore;
 pub(crate) use watch::{Outgoing, StreamId};
 
 /// Elections without a leader after which streams that need one are ended, as in etcd.
@@ -142,6 +144,7 @@ pub(crate) struct Core {
     lacks_room: bool,
     /// Voters whose disk is full, or was when their alarm was raised.
     were_full: BTreeSet<u64>,
+    warnings: warnings::Warnings,
     answers: Vec<(CallId, Answer)>,
     audits: Vec<Audit>,
     counts: Counts,
@@ -192,6 +195,7 @@ impl Core {
             space_alarm: None,
             lacks_room: false,
             were_full: BTreeSet::new(),
+            warnings: warnings::Warnings::default(),
             answers: Vec::new(),
             audits: Vec::new(),
             counts: Counts::default(),
@@ -283,7 +287,7 @@ impl Core {
         self.tick_members(now);
         self.compare_hashes(now);
         self.share_room(now);
-        self.ping();
+        self.ping(now);
         self.hub.notify(now, self.header());
     }
 

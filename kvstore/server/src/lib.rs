@@ -45,5 +45,5 @@ pub use driver::{
 pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;
-pub use transport::note_former_members;
+pub use transport::FormerMembers;
 pub use version::ETCD_VERSION;

@@ -12,7 +12,7 @@ use std::{
 };
 
 use crate::{
-    core::span::Span,
+    core::{span::Span, state::State},
     disk::{DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
     driver::save,
     identity::identity,
@@ -103,6 +103,19 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     if to.bump_revision < 0 || !state.store.bump(to.bump_revision, to.mark_compacted) {
         return Err(SnapshotError::Bump { revision: old, by: to.bump_revision });
     }
+    create_member(&mut state, to)?;
+    Ok(Summary { revision: state.store.revision(), cluster_id: Some(state.cluster), ..found })
+}
+
+/// Creates the data directory of a new cluster without any key, for one that has lost all its data.
+///
+/// # Errors
+/// When the data directory is in use, or the disk fails.
+pub fn restore_empty(to: &Restore) -> Result<(), SnapshotError> {
+    create_member(&mut State::new(0, 0), to)
+}
+
+fn create_member(state: &mut State, to: &Restore) -> Result<(), SnapshotError> {
     let Identity { cluster_id, member_id } =
         identity(to.initial_cluster_token.as_deref(), &to.initial_advertise_peer_urls);
     (state.cluster, state.member) = (cluster_id, member_id);
@@ -121,11 +134,10 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let new = Identity { cluster_id, member_id };
     // The WAL is created last: if the restore dies before that, the directory has a checkpoint without a WAL, and no
     // store starts on it.
-    save(&dir, new, &state).map_err(of_disk)?;
+    save(&dir, new, state).map_err(of_disk)?;
     let mut wal = dir.create_wal(new, WalOptions::default()).map_err(of_disk)?;
     wal.set_vote(Vote { term: FIRST.1, vote: 0, commit: FIRST.0 });
-    wal.sync().map_err(of_disk)?;
-    Ok(Summary { revision: state.store.revision(), cluster_id: Some(cluster_id), ..found })
+    wal.sync().map_err(of_disk)
 }
 
 fn of_disk(error: DiskError) -> SnapshotError {

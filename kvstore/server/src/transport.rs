@@ -38,7 +38,7 @@ use frames::{Hello, Purpose, Replaced};
 use link::Link;
 
 pub(crate) use dial::{Dialer, View, ask_for_members, ask_for_view};
-pub use former::note_former_members;
+pub use former::FormerMembers;
 
 /// A connection, or a write on one, that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -75,6 +75,7 @@ struct Network {
     options: Options,
     handle: Handle,
     inbox: SnapshotInbox,
+    former: FormerMembers,
     tasks: Tasks,
     /// Peer URLs by member. Those of removed members stay, so that these can be told.
     addresses: Mutex<HashMap<u64, Vec<String>>>,
@@ -100,6 +101,7 @@ impl Transport {
         let (tasks, outgoing) = (Tasks::default(), handle.connect_peers());
         let (addresses, members, receiving, warned_at) = Default::default();
         let network = Arc::new(Network {
+            former: FormerMembers::read(&options.data_dir),
             options,
             handle,
             inbox,
@@ -114,7 +116,7 @@ impl Transport {
                 for listener in listeners {
                     network.tasks.spawn_finite("peer listener", incoming::accept(network.clone(), listener));
                 }
-                network.tasks.spawn_finite("former members", former::tell_all(network.clone()));
+                network.tasks.spawn_finite("former members", former::call_all(network.clone()));
                 let stopping = network.tasks.stopping();
                 tokio::select! {
                     () = stopping.cancelled() => {}

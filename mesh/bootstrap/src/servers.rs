@@ -36,7 +36,7 @@ pub(crate) use own_member::OwnMember;
 use own_member::with_name;
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
-pub use recovery::{Answering, ask_members, other_peer_urls, rejoin, set_data_aside, store_ids};
+pub use recovery::{Answering, ask_members, known_peer_urls, original_server, rejoin, set_data_aside, store_ids};
 pub(crate) use renewal::keep_renewing;
 pub(crate) use shared_files::share;
 

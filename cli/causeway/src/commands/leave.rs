@@ -47,7 +47,15 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
     // Without an answer it counts as the last server, so that --force is needed.
     let has_own_etcd = layout.has_own_etcd();
-    let counted = match bootstrap::may_have_other_servers(&layout) && !has_own_etcd {
+    let original = bootstrap::original_server(&layout).await?;
+    if let Some(original) = original {
+        ensure!(
+            args.force,
+            "this host has the files of the server at {original}, which runs: repeat with --force to delete them here. The \
+             server stays as it is"
+        );
+    }
+    let counted = match bootstrap::may_have_other_servers(&layout) && !has_own_etcd && original.is_none() {
         true => bootstrap::count_members(&layout).await,
         false => Ok(bootstrap::MemberCount::default()),
     };

@@ -1,4 +1,4 @@
-//! `causeway recover`: makes this server the only member of the store, with its own data or with a snapshot.
+//! `causeway recover`: makes this server the only member of the store, with its own data, with a snapshot, or with none.
 //!
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
@@ -10,12 +10,14 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
-use kvstore_server::RecoverError;
 use kvstore_server::snapshot::{self, Restore};
+use kvstore_server::{FormerMembers, RecoverError};
 
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
+/// The revision of a store without keys.
+const EMPTY_REVISION: i64 = 1;
 /// Time in which members that can elect a leader have done so.
 const ELECTION: Duration = Duration::from_secs(4);
 
@@ -28,6 +30,9 @@ pub(crate) struct Args {
     /// Go on from this snapshot; this server's data is set aside [default: go on from that data]
     #[arg(long, value_name = "FILE")]
     snapshot: Option<PathBuf>,
+    /// Go on without data, if neither a server nor a snapshot has any: agents write their keys again, and applied objects are lost
+    #[arg(long, conflicts_with = "snapshot")]
+    empty: bool,
     /// This host's address, if it has lost the one that the store had
     #[arg(long, value_name = "IP")]
     address: Option<Ipv4Addr>,
@@ -41,14 +46,20 @@ pub(crate) struct Args {
     host: Host,
 }
 
+/// What the store goes on from.
+pub(super) enum Source {
+    OwnData,
+    Snapshot(PathBuf),
+    Nothing,
+}
+
 /// A recovery that has passed its checks.
 pub(super) struct Recovery {
     data: PathBuf,
-    snapshot: Option<PathBuf>,
+    source: Source,
     /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
-    /// The peer URLs of members that will not find the new store by themselves.
-    to_tell: Vec<String>,
+    former_members: FormerMembers,
     replaces_working_store: bool,
 }
 
@@ -64,7 +75,12 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         etcd: EtcdOptions::default(),
         is_only_member: true,
     };
-    let recovery = Recovery::check(&layout, &options, args.snapshot, args.force).await?;
+    let source = match args.snapshot {
+        Some(file) => Source::Snapshot(file),
+        None if args.empty => Source::Nothing,
+        None => Source::OwnData,
+    };
+    let recovery = Recovery::check(&layout, &options, source, args.force).await?;
     if args.dry_run {
         eprintln!("nothing is changed");
         return Ok(ExitCode::SUCCESS);
@@ -99,27 +115,29 @@ async fn wait_for_former_members(layout: &Layout) -> Result<()> {
 
 impl Recovery {
     /// Changes nothing, and says what will be lost.
-    pub(super) async fn check(
-        layout: &Layout,
-        options: &SetupOptions,
-        snapshot: Option<PathBuf>,
-        force: bool,
-    ) -> Result<Self> {
+    pub(super) async fn check(layout: &Layout, options: &SetupOptions, source: Source, force: bool) -> Result<Self> {
         ensure!(
             layout.store().exists(),
             "this host has no store: run the command on a server, or put a server's /etc/causeway here"
         );
         bootstrap::check_set_up(layout, options)?;
         let data = super::downgrade::data_dir(layout)?;
-        let saved = snapshot.as_deref().map(snapshot::summary).transpose()?.map(|summary| summary.revision);
-        if let Some(file) = &snapshot {
-            check_origin(file, layout)?;
-        }
-        ensure!(
-            saved.is_some() || kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data),
-            "{} has no data to go on from: run the command on another server, or give --snapshot",
-            data.display()
-        );
+        let saved = match &source {
+            Source::OwnData => {
+                ensure!(
+                    kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data),
+                    "{} has no data to go on from: run the command on another server, or give --snapshot or --empty",
+                    data.display()
+                );
+                None
+            }
+            Source::Snapshot(file) => {
+                let revision = snapshot::summary(file)?.revision;
+                check_origin(file, layout)?;
+                Some(revision)
+            }
+            Source::Nothing => Some(EMPTY_REVISION),
+        };
         let mut members = bootstrap::ask_members(layout).await?;
         if members.iter().filter(|member| !member.is_own && !member.has_leader).count() > 1 {
             tokio::time::sleep(ELECTION).await;
@@ -136,7 +154,12 @@ impl Recovery {
                  command there, or first run `systemctl disable --now causeway-store` on all servers of that store"
             );
         }
-        if let Some(objection) = objection(&members, saved.is_none().then_some(kept)).filter(|_| !force) {
+        let found = match source {
+            Source::OwnData => objection(&members, Some(kept)),
+            Source::Snapshot(_) => objection(&members, None),
+            Source::Nothing => objection(&members, Some(kept)).or(own_data(own, &data).await),
+        };
+        if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
             );
@@ -144,23 +167,21 @@ impl Recovery {
         eprintln!("{}", losses(&members, kept));
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
-        let to_tell = if options.address.is_some() { bootstrap::other_peer_urls(layout)? } else { Vec::new() };
+        let former_members = FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
-        Ok(Self { data, snapshot, cluster_ids, to_tell, replaces_working_store })
+        Ok(Self { data, source, cluster_ids, former_members, replaces_working_store })
     }
 
     /// Leaves the store stopped, unless it fails.
     pub(super) fn carry_out(self) -> Result<()> {
         tokio::task::block_in_place(|| {
             bootstrap::disable(UNIT)?;
-            let done = match &self.snapshot {
-                Some(file) => self.restore(file),
-                None => Ok(kvstore_server::force_new_cluster(&self.data)?),
+            let done = match &self.source {
+                Source::OwnData => Ok(kvstore_server::force_new_cluster(&self.data, &self.cluster_ids)?),
+                Source::Snapshot(file) => self.replace_data(|to| snapshot::restore(file, to).map(drop)),
+                Source::Nothing => self.replace_data(snapshot::restore_empty),
             };
-            let done = done.and_then(|()| match &self.to_tell[..] {
-                [] => Ok(()),
-                urls => kvstore_server::note_former_members(&self.data, urls).context("note the former members"),
-            });
+            let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             if done.is_err() && kvstore_server::has_member(&self.data)? {
                 // The first error is the one to tell.
                 drop(bootstrap::enable(&[UNIT]));
@@ -174,7 +195,7 @@ impl Recovery {
         Ok(())
     }
 
-    fn restore(&self, file: &Path) -> Result<()> {
+    fn replace_data(&self, create: impl FnOnce(&Restore) -> Result<(), snapshot::SnapshotError>) -> Result<()> {
         let mut former_clusters = match kvstore_server::inspect(&self.data) {
             Err(running @ RecoverError::Locked(_)) => return Err(running.into()),
             // Data that is missing or damaged is a reason to restore.
@@ -185,7 +206,7 @@ impl Recovery {
         former_clusters.dedup();
         let restored = self.data.join("restoring");
         files::remove(&restored)?;
-        snapshot::restore(file, &Restore { data_dir: restored.clone(), former_clusters, ..Restore::default() })?;
+        create(&Restore { data_dir: restored.clone(), former_clusters, ..Restore::default() })?;
         if let Some(aside) = bootstrap::set_data_aside(&self.data)? {
             eprintln!("the data from before is in {}; remove it when all is well", aside.display());
         }
@@ -229,9 +250,20 @@ async fn stored_revision(data: &Path) -> Result<i64> {
                 )
             }
             Ok(stored) => return Ok(stored.revision),
-            Err(error) => return Err(error).context("nothing is changed: use another server, or give --snapshot"),
+            Err(error) => {
+                return Err(error).context("nothing is changed: use another server, or give --snapshot or --empty");
+            }
         }
     }
+}
+
+/// Why this server need not go on without data. `answered` is the revision of its member, if that runs.
+async fn own_data(answered: Option<i64>, data: &Path) -> Option<String> {
+    let revision = match answered {
+        Some(revision) => revision,
+        None => stored_revision(data).await.ok()?,
+    };
+    (revision > EMPTY_REVISION).then(|| format!("this server has the data of revision {revision}: leave out --empty"))
 }
 
 /// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.

@@ -10,7 +10,7 @@ use cli_support::output::print;
 use model::{ClusterId, ClusterName, Prefix};
 
 use super::host::{self, Host};
-use super::recover::Recovery;
+use super::recover::{Recovery, Source};
 
 /// Begin a cluster on this host: certificates, configuration, store, operator and agent
 ///
@@ -55,7 +55,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         is_only_member: args.force_new_cluster || args.address.is_none() || is_only_member(&layout),
     };
     if args.force_new_cluster {
-        Recovery::check(&layout, &options, None, false).await?.carry_out()?;
+        Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out()?;
     }
     set_up(&args.host, &options).await
 }

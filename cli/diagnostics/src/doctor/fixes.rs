@@ -52,7 +52,10 @@ impl Platform {
             _ if problem.ends_with("a full disk") => {
                 "df -h /var/lib/causeway-store    # on that machine; make room, and the member returns by itself".to_owned()
             }
-            Self::Host if problem.ends_with("another store") => {
+            _ if problem.ends_with("which reaches others") => {
+                "nft list ruleset    # on both machines: each member must reach the peer port of each other one".to_owned()
+            }
+            Self::Host if problem.ends_with("another store") || problem.contains("a second store") => {
                 "causeway join ADDRESS TOKEN --server    # on the servers of the store that you give up, after `systemctl stop \
                  causeway-store` there"
                     .to_owned()

@@ -11,6 +11,8 @@ use crate::{Address, EtcdConfig, HostAlias};
 
 /// Among the errors in the status of a member of our store.
 const FULL_DISK: &str = "its disk is full";
+/// How its errors about other members begin.
+const ABOUT_OTHERS: &str = "it ";
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
@@ -19,6 +21,8 @@ pub struct MemberState {
     pub is_learner: bool,
     pub is_leader: bool,
     pub progress: Progress,
+    /// What it says is wrong between it and other members, as the rest of a sentence that begins with its name.
+    pub warnings: Vec<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +40,8 @@ pub enum Progress {
     Unknown,
 }
 
-/// The members by name, or by URL if none lists them within `limit`. None if the store has only one, and no other store answers at its
-/// endpoints.
+/// The members by name, or by URL if none lists them within `limit`. None if the store has only one, and neither
+/// that nor this client finds a second store.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
     // The member that a client would choose may take connections and answer nothing.
     let mut sources = vec![config.clone()];
@@ -51,6 +55,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         is_learner: false,
         is_leader: false,
         progress: Progress::Silent,
+        warnings: Vec::new(),
     };
     let list = match timeout(limit, select_ok(listings)).await {
         Ok(Ok((list, _))) => list,
@@ -59,15 +64,15 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         Err(_) => return known.iter().map(silent).collect(),
     };
     let members = list.members();
-    let addresses = |url: &String| config.addresses(url).len();
-    if members.len() < 2 && known_endpoints(config).iter().map(addresses).sum::<usize>() < 2 {
-        return Vec::new();
-    }
     let learned = members.iter().flat_map(etcd_client::Member::client_urls);
     let is_learning = config.auto_sync_interval.is_some_and(|nanos| nanos > 0);
     let urls = config.endpoints.iter().chain(learned.filter(|url| is_learning && !config.endpoints.contains(url)));
+    // Former members, which may be gone for good, would make every question take the whole limit.
+    let is_alone =
+        members.len() < 2 && known_endpoints(config).iter().flat_map(|url| config.addresses(url)).count() < 2;
+    let urls: Vec<String> = if is_alone { known_endpoints(config) } else { urls.cloned().collect() };
     let places: Vec<_> =
-        urls.flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))).collect();
+        urls.iter().flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))).collect();
     let ask = async |place| {
         timeout(limit, async { member_client(place).await.ok()?.status().await.ok() }).await.ok().flatten()
     };
@@ -76,17 +81,19 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let (answers, strangers): (Vec<_>, Vec<_>) = answers
         .filter_map(|(place, status)| Some((place, status?)))
         .partition(|(_, status)| store_of(status.header()) == store_of(list.header()));
-    if members.len() < 2 && strangers.is_empty() {
+    let answers: Vec<_> = answers.into_iter().map(|(_, status)| status).collect();
+    if members.len() < 2 && strangers.is_empty() && answers.iter().all(|status| warnings(status).is_empty()) {
         return Vec::new();
     }
-    let answers: Vec<_> = answers.into_iter().map(|(_, status)| status).collect();
+    let answer_of = |id| answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == id));
     let furthest = answers.iter().map(etcd_client::StatusResponse::raft_applied_index).max().unwrap_or_default();
     let leader = answers.iter().max_by_key(|status| status.raft_term()).map(etcd_client::StatusResponse::leader);
     let state = |member: &etcd_client::Member| MemberState {
         name: if member.name().is_empty() { format!("{:x}", member.id()) } else { member.name().to_owned() },
         is_learner: member.is_learner(),
         is_leader: leader == Some(member.id()),
-        progress: match answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == member.id())) {
+        warnings: answer_of(member.id()).map(warnings).unwrap_or_default(),
+        progress: match answer_of(member.id()) {
             Some(status) if status.errors().iter().any(|error| error == FULL_DISK) => Progress::FullDisk,
             Some(status) if status.leader() == 0 => Progress::NoLeader,
             Some(status) => Progress::Behind(furthest - status.raft_applied_index()),
@@ -97,11 +104,15 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let stranger = |(place, _): &(&EtcdConfig, _)| {
         let alias = place.cilium_host_aliases.iter().flat_map(|alias| &alias.ips).next();
         let name = alias.map_or_else(|| place.endpoints.concat(), ToString::to_string);
-        MemberState { name, is_learner: false, is_leader: false, progress: Progress::OtherStore }
+        MemberState { name, is_learner: false, is_leader: false, progress: Progress::OtherStore, warnings: Vec::new() }
     };
     let mut states: Vec<_> = members.iter().map(state).chain(strangers.iter().map(stranger)).collect();
     states.sort_by(|a, b| a.name.cmp(&b.name));
     states
+}
+
+fn warnings(status: &etcd_client::StatusResponse) -> Vec<String> {
+    status.errors().iter().filter_map(|error| error.strip_prefix(ABOUT_OTHERS)).map(str::to_owned).collect()
 }
 
 /// The configuration for one address of an endpoint.
@@ -122,7 +133,7 @@ pub(super) fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> Etc
 impl MemberState {
     /// A follower of a busy store is always a few entries behind. etcd refuses requests from 5,000 on.
     pub fn is_well(&self) -> bool {
-        matches!(self.progress, Progress::Behind(..5_000) | Progress::Unknown)
+        self.warnings.is_empty() && matches!(self.progress, Progress::Behind(..5_000) | Progress::Unknown)
     }
 }
 
@@ -134,6 +145,7 @@ impl std::fmt::Display for MemberState {
             Progress::OtherStore => f.write_str("belongs to another store"),
             Progress::FullDisk => f.write_str("has a full disk"),
             Progress::NoLeader => f.write_str("has no leader"),
+            _ if !self.warnings.is_empty() => f.write_str(&self.warnings.join(", and ")),
             _ if self.is_leader => f.write_str("leads"),
             Progress::Unknown => f.write_str("is not among the endpoints"),
             Progress::Behind(0) => f.write_str("is in sync"),

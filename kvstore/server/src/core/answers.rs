@@ -71,7 +71,7 @@ impl Core {
             raft_index: self.consensus.committed(),
             raft_term: self.consensus.term(),
             raft_applied_index: self.state.applied,
-            errors: no_leader.into_iter().chain(no_room).chain(errors).collect(),
+            errors: no_leader.into_iter().chain(no_room).chain(errors).chain(self.warnings()).collect(),
             db_size_in_use: self.state.size_in_use() as i64,
             is_learner: self.state.members.get(self.state.member).is_some_and(|member| member.is_learner),
             storage_version: crate::version::ETCD_CLUSTER_VERSION.to_owned(),

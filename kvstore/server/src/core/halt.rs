@@ -38,11 +38,23 @@ pub(crate) enum Halt {
          join it, add this one as a new member there and empty its data directory"
     )]
     Replaced { at: u64, cluster: u64 },
+    #[error(
+        "this member's cluster was replaced by a recovery that came after its own: cluster {cluster:x} runs at {url}; to join \
+         it, add this one as a new member there and empty its data directory"
+    )]
+    RecoveredAgain { url: String, cluster: u64 },
 }
 
 impl Halt {
     /// Whether the member must not start again. Those that know the reason may be away then.
     pub(crate) fn is_final(&self) -> bool {
-        matches!(self, Self::Removed | Self::LostData { .. } | Self::OtherHistory { .. } | Self::Replaced { .. })
+        matches!(
+            self,
+            Self::Removed
+                | Self::LostData { .. }
+                | Self::OtherHistory { .. }
+                | Self::Replaced { .. }
+                | Self::RecoveredAgain { .. }
+        )
     }
 }

@@ -26,6 +26,9 @@ pub(crate) struct Envelope {
     /// The sender's disk is full, or soon will be.
     #[prost(bool, tag = "15")]
     pub(crate) lacks_room: bool,
+    /// With a ping: the members that the sender hears. 0.3.0 names none.
+    #[prost(uint64, repeated, tag = "16")]
+    pub(crate) hears: Vec<u64>,
 }
 
 /// What a member has on disk for good. Neither number ever falls.

@@ -21,6 +21,8 @@ pub(super) struct Peer {
     pub(super) hash: StateHash,
     tip: Option<Tip>,
     lacks_room: bool,
+    /// By its last ping.
+    hears: Vec<u64>,
 }
 
 #[derive(Default)]
@@ -120,7 +122,7 @@ impl Core {
 
     /// The body, unless the message must be ignored.
     pub(super) fn open(&mut self, now: Instant, envelope: Envelope) -> Option<Body> {
-        let Envelope { from, to, sender_has, receiver_had, body, tip, lacks_room } = envelope;
+        let Envelope { from, to, sender_has, receiver_had, body, tip, lacks_room, hears } = envelope;
         // A sender that is not in the list may have been added while this member was away.
         if to != self.state.member || from == to || !self.state.members.has_list() || self.stopped.is_some() {
             return None;
@@ -143,6 +145,9 @@ impl Core {
         }
         let peer = self.peers.rows.entry(from).or_default();
         (peer.heard_at, peer.progress) = (Some(now), peer.progress.max(sender_has));
+        if matches!(body, Some(Body::Ping(_))) {
+            peer.hears = hears;
+        }
         if !std::mem::replace(&mut peer.lacks_room, lacks_room) && lacks_room {
             self.share_room(now);
         }
@@ -161,7 +166,7 @@ impl Core {
         let differs = self.consensus.is_leader() && its_tip.is_some_and(|tip| self.differs_from(tip));
         let body = Some(if differs { Body::OtherHistory(true) } else { body });
         let (tip, lacks_room) = (Some(self.tip()), self.lacks_room);
-        Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip, lacks_room }
+        Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip, lacks_room, hears: Vec::new() }
     }
 
     pub(super) fn send_raft_messages(&mut self) {
@@ -174,11 +179,19 @@ impl Core {
         }
     }
 
-    pub(super) fn ping(&mut self) {
-        if self.ticks % PING_TICKS == 1 {
-            let others: Vec<u64> = self.others().collect();
-            others.into_iter().for_each(|id| self.send(id, Body::Ping(self.hash_check.own)));
+    pub(super) fn ping(&mut self, now: Instant) {
+        if self.ticks % PING_TICKS != 1 {
+            return;
         }
+        let hears: Vec<u64> = self.others().filter(|id| self.is_active(now, *id)).collect();
+        let ping = |id| Envelope { hears: hears.clone(), ..self.envelope(id, Body::Ping(self.hash_check.own)) };
+        let pings: Vec<Envelope> = self.others().map(ping).collect();
+        self.peers.outgoing.extend(pings);
+        self.note_unheard_members(now);
+    }
+
+    pub(super) fn is_heard_by_another(&self, now: Instant, id: u64) -> bool {
+        self.peers.rows.iter().any(|(witness, peer)| peer.hears.contains(&id) && self.is_active(now, *witness))
     }
 
     /// Whether the member was heard within the time of an election.
@@ -213,7 +226,7 @@ impl Core {
         log.shrink(applied, backlog.map_or(usual_bytes, |backlog| backlog.most_bytes));
     }
 
-    fn others(&self) -> impl Iterator<Item = u64> + '_ {
+    pub(super) fn others(&self) -> impl Iterator<Item = u64> + '_ {
         self.state.members.rows.iter().map(|member| member.id).filter(|id| *id != self.state.member)
     }
 

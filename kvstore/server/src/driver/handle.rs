@@ -18,7 +18,9 @@ use super::{
     shared_core::{Reply, SharedCore},
 };
 use crate::{
-    core::{Answer, Caller, Failure, Request, StreamId, StreamRequest, members::Member, message::Envelope},
+    core::{
+        Answer, Caller, Failure, Request, SecondStore, StreamId, StreamRequest, members::Member, message::Envelope,
+    },
     edge::Outbox,
     transport::ToPeers,
 };
@@ -137,6 +139,13 @@ impl Handle {
     pub(crate) fn replaced(&self, at: u64, cluster: u64) {
         let mut locked = self.shared_core.lock();
         locked.core.handle_replacement(at, cluster);
+        self.shared_core.wake_driver(locked);
+    }
+
+    /// What works at a former member's peer URL.
+    pub(crate) fn found_at(&self, url: &str, second: Option<SecondStore>) {
+        let mut locked = self.shared_core.lock();
+        locked.core.handle_second_store(url, second);
         self.shared_core.wake_driver(locked);
     }
 

@@ -1,6 +1,6 @@
 //! Recovers the core from a data directory: loads the state from the checkpoint, and gives raft the log after it.
 
-use std::{path::Path, sync::Arc, time::Instant};
+use std::{collections::BTreeSet, path::Path, sync::Arc, time::Instant};
 
 use raft::eraftpb::{Entry, HardState};
 
@@ -118,7 +118,7 @@ pub(crate) fn recover(
     };
     if let Some(check) = setup.force_new_cluster {
         apply_whole_log(now, &mut stored)?;
-        stand_alone(&dir, &mut stored, check)?;
+        stand_alone(&dir, &mut stored, &[], check)?;
     }
     let Stored { state, hard_state, entries, wal } = stored;
     let (last, members) = (state.applied, state.members.conf_state(state.member));
@@ -129,13 +129,14 @@ pub(crate) fn recover(
     Ok(Recovered { checkpoints: Checkpoints::new(dir, wal.identity(), last), core, wal })
 }
 
-/// Removes all other members from the data of a member that does not run. It does not ask them.
+/// Removes all other members from the data of a member that does not run. It does not ask them. It also takes the place of the
+/// clusters in `replaced`, such as one that an earlier recovery has made elsewhere.
 ///
 /// # Errors
 /// When the directory is locked or damaged, or has no member.
-pub fn force_new_cluster(data_dir: &Path) -> Result<(), RecoverError> {
+pub fn force_new_cluster(data_dir: &Path, replaced: &[u64]) -> Result<(), RecoverError> {
     let (dir, mut stored) = open_stopped(data_dir)?;
-    if stored.state.members.has_list() { stand_alone(&dir, &mut stored, &|_| Ok(())) } else { Ok(()) }
+    if stored.state.members.has_list() { stand_alone(&dir, &mut stored, replaced, &|_| Ok(())) } else { Ok(()) }
 }
 
 /// Reads the data of a member that does not run.
@@ -243,14 +244,22 @@ fn apply_whole_log(now: Instant, stored: &mut Stored) -> Result<(), RecoverError
 
 /// Makes this member a cluster of its own. Its whole log must be applied.
 ///
-/// If it had others, the cluster gets a new ID, so that they and the clients can tell. The files keep their first identity, because
+/// If it had others or replaces a cluster, it gets a new ID, so that they and the clients can tell. The files keep their first identity, because
 /// only the checkpoint can be replaced at one stroke.
-fn stand_alone(dir: &DataDir, stored: &mut Stored, check: MayStandAlone<'_>) -> Result<(), RecoverError> {
+fn stand_alone(
+    dir: &DataDir,
+    stored: &mut Stored,
+    replaced: &[u64],
+    check: MayStandAlone<'_>,
+) -> Result<(), RecoverError> {
     let state = &mut stored.state;
     check(state)?;
     let removed = state.members.rows.iter().filter(|member| member.id != state.member).count();
-    if removed > 0 {
+    let is_new = |id: &u64| *id != state.cluster && !state.former_clusters.contains(id);
+    let replaced: BTreeSet<u64> = replaced.iter().copied().filter(is_new).collect();
+    if removed > 0 || !replaced.is_empty() {
         state.members.keep_only(state.member);
+        state.former_clusters.extend(replaced);
         state.former_clusters.push(std::mem::replace(&mut state.cluster, random_id()));
     }
     state.alarms.retain(|(_, member)| !state.members.removed.contains(member));

@@ -1,44 +1,131 @@
-//! Tells the members of a former cluster that this one has taken its place.
+//! Calls the members of a former cluster, so that none of them goes on as a second store.
 //!
-//! They learn that by calling this member. But after a recovery at another address they would call in vain, and two of them would go on
-//! as a second store.
+//! They would learn of a recovery by calling this member, but not if it has another address now, or if one of them was recovered too
+//! while this one was away. Of two recoveries the later one holds, because it has said that all other writes are lost.
 
-use std::{fs, io, path::Path, sync::Arc, time::Duration};
+use std::{
+    collections::BTreeSet,
+    fs, io,
+    path::Path,
+    sync::Arc,
+    time::{Duration, UNIX_EPOCH},
+};
 
 use tokio::task::JoinSet;
 
 use super::{
     Network,
-    frames::{Hello, Purpose},
+    frames::{Hello, Purpose, Welcome},
 };
+use crate::core::SecondStore;
 
-/// In the data directory: their peer URLs, a line each. It is removed when each has a member of this cluster.
+/// In the data directory: the time of the recovery, and their peer URLs, a line each. It is removed when each has a member of this cluster.
 const FILE: &str = "former-members";
+const TIME: &str = "# recovered at ";
 const EVERY: Duration = Duration::from_secs(2);
 
-/// Has the next store on this directory call these peer URLs.
-///
-/// # Errors
-/// When the file cannot be written.
-pub fn note_former_members(data_dir: &Path, urls: &[String]) -> io::Result<()> {
-    fs::write(data_dir.join(FILE), urls.join("\n"))
+/// What the file says.
+#[derive(Debug, Clone, Default)]
+pub struct FormerMembers {
+    /// In milliseconds since 1970, or 0 if that is not known.
+    pub(super) recovered_at: u64,
+    urls: BTreeSet<String>,
 }
 
-pub(super) async fn tell_all(network: Arc<Network>) {
+impl FormerMembers {
+    /// Those that an earlier recovery still calls, and the members at these peer URLs.
+    pub fn with(data_dir: &Path, urls: Vec<String>) -> Self {
+        let earlier = Self::read(data_dir).urls;
+        Self { recovered_at: now(), urls: earlier.into_iter().chain(urls).collect() }
+    }
+
+    /// Has the next store on this directory call them.
+    ///
+    /// # Errors
+    /// When the file cannot be written.
+    pub fn write(&self, data_dir: &Path) -> io::Result<()> {
+        if self.urls.is_empty() {
+            return Ok(());
+        }
+        let urls: String = self.urls.iter().map(|url| format!("{url}\n")).collect();
+        atomic_file::write(&data_dir.join(FILE), format!("{TIME}{}\n{urls}", self.recovered_at), 0o600)
+    }
+
+    pub(super) fn read(data_dir: &Path) -> Self {
+        let text = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
+        let lines = || text.lines().map(str::trim);
+        Self {
+            recovered_at: lines().find_map(|line| line.strip_prefix(TIME)?.parse().ok()).unwrap_or_default(),
+            urls: lines().filter(|line| line.starts_with("http")).map(str::to_owned).collect(),
+        }
+    }
+
+    /// A time in the future is that of a wrong clock.
+    fn is_before(&self, other: &Welcome, now: u64) -> bool {
+        other.replaces || (self.recovered_at > 0 && (self.recovered_at + 1..=now).contains(&other.recovered_at))
+    }
+}
+
+pub(super) async fn call_all(network: Arc<Network>) {
+    if network.former.urls.is_empty() {
+        return;
+    }
+    let calling: JoinSet<()> = network.former.urls.iter().map(|url| call(network.clone(), url.clone())).collect();
+    calling.join_all().await;
     let file = network.options.data_dir.join(FILE);
-    let Ok(urls) = fs::read_to_string(&file) else { return };
-    let telling: JoinSet<()> = urls.lines().map(|url| tell(network.clone(), url.to_owned())).collect();
-    telling.join_all().await;
     if let Err(error) = fs::remove_file(&file) {
         tracing::warn!(%error, file = %file.display(), "cannot remove the list of former members");
     }
 }
 
 /// It goes on after the member has stopped, because its disk may come back from a copy.
-async fn tell(network: Arc<Network>, url: String) {
-    let cluster = network.options.identity.cluster_id;
-    let hello = Hello { cluster, replaces: network.handle.former_clusters(), ..Hello::new(Purpose::Members) };
-    while !network.options.dialer.connect(&url, &hello).await.is_ok_and(|(_, welcome)| welcome.cluster == cluster) {
+async fn call(network: Arc<Network>, url: String) {
+    let (cluster, replaces) = (network.options.identity.cluster_id, network.handle.former_clusters());
+    let hello = Hello { cluster, replaces, ..Hello::new(Purpose::Members) };
+    loop {
+        let welcome = network.options.dialer.connect(&url, &hello).await.ok().map(|(_, welcome)| welcome);
+        let has_joined = welcome.as_ref().is_some_and(|welcome| welcome.cluster == cluster);
+        let working = welcome.filter(|welcome| !has_joined && welcome.leader != 0);
+        let second = working.map(|other| SecondStore {
+            cluster: other.cluster,
+            is_later: !hello.replaces.contains(&other.cluster) && network.former.is_before(&other, now()),
+        });
+        network.handle.found_at(&url, second);
+        if has_joined {
+            return;
+        }
         tokio::time::sleep(EVERY).await;
+    }
+}
+
+fn now() -> u64 {
+    runtime::wall().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_millis() as u64)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_second_recovery_still_calls_those_of_the_first() {
+        let folder = tempfile::tempdir().unwrap();
+        for url in ["https://a:1", "https://b:1"] {
+            FormerMembers::with(folder.path(), vec![url.to_owned()]).write(folder.path()).unwrap();
+        }
+        let read = FormerMembers::read(folder.path());
+        assert_eq!(Vec::from_iter(read.urls), ["https://a:1", "https://b:1"]);
+        assert!(read.recovered_at > 0);
+    }
+
+    #[test]
+    fn only_a_recovery_that_is_known_to_be_later_holds() {
+        let is_before = |own, recovered_at, replaces| {
+            let other = Welcome { recovered_at, replaces, ..Welcome::default() };
+            FormerMembers { recovered_at: own, urls: BTreeSet::new() }.is_before(&other, 100)
+        };
+        assert!(is_before(50, 60, false) && is_before(50, 40, true));
+        assert!(!is_before(50, 40, false) && !is_before(50, 50, false) && !is_before(50, 0, false));
+        assert!(!is_before(50, 101, false), "its clock was ahead");
+        assert!(!is_before(0, 60, false));
     }
 }

@@ -59,12 +59,15 @@ pub(super) struct Welcome {
     pub(super) cluster: u64,
     #[prost(message, repeated, tag = "3")]
     pub(super) members: Vec<Member>,
-    /// With a refusal: this cluster has taken the place of the sender's.
+    /// This cluster has taken the place of the sender's.
     #[prost(bool, tag = "4")]
     pub(super) replaces: bool,
     /// 0 if there is none, and from 0.3.0.
     #[prost(uint64, tag = "5")]
     pub(super) leader: u64,
+    /// When this member's cluster was recovered, in milliseconds since 1970. 0 unless this member calls the former ones.
+    #[prost(uint64, tag = "6")]
+    pub(super) recovered_at: u64,
 }
 
 /// The refusal of a cluster that has taken the place of this one.

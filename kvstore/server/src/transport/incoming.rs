@@ -86,7 +86,8 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     }
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
     let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
-    connection.send(&Welcome { refusal, cluster, members, replaces, leader }, PATIENCE).await?;
+    let recovered_at = network.former.recovered_at;
+    connection.send(&Welcome { refusal, cluster, members, replaces, leader, recovered_at }, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);
     }

@@ -74,19 +74,28 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
     Ok(answers)
 }
 
-/// The peer URLs of the other members that this server has heard of.
+/// The peer URLs of all members that this server has heard of. Its own is among them, for the machine that it may replace.
 ///
 /// # Errors
 ///
 /// When this host's files cannot be read.
-pub fn other_peer_urls(layout: &Layout) -> Result<Vec<String>> {
+pub fn known_peer_urls(layout: &Layout) -> Result<Vec<String>> {
     if !may_have_other_servers(layout) {
         return Ok(Vec::new());
     }
-    let options = files::read(&layout.store())?.unwrap_or_default();
-    let own = options.lines().find(|line| line.starts_with("listen-peer-urls:")).unwrap_or_default();
-    let urls = known_hosts(layout)?.into_iter().filter_map(|host| host.parse().ok()).map(peer_url);
-    Ok(urls.filter(|url| !own.contains(url)).collect())
+    Ok(known_hosts(layout)?.into_iter().filter_map(|host| host.parse().ok()).map(peer_url).collect())
+}
+
+/// The address of the server whose copy this host is, if that one's member runs. Nothing in the store is this host's then.
+///
+/// # Errors
+///
+/// When this host's files cannot be read.
+pub async fn original_server(layout: &Layout) -> Result<Option<Ipv4Addr>> {
+    let Some(address) = lost_address(layout)? else { return Ok(None) };
+    let config = only_at(&admin_config(layout)?, &address.to_string());
+    let asking = async { kvstore::member_client(&config).await.ok()?.status().await.ok() };
+    Ok(timeout(ASKING, asking).await.ok().flatten().map(|_| address))
 }
 
 /// A cluster that began without users in its store has no root.
@@ -166,6 +175,12 @@ pub async fn rejoin(
     let list = timeout(STORE_TIMEOUT, store.member_list()).await.with_context(silent)?.with_context(silent)?;
     if has_member && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
         return Ok(false);
+    }
+    if let Some(original) = original_server(layout).await? {
+        bail!(
+            "nothing is changed: this host has the files of the server at {original}, which runs. Give it a host name of its own, \
+             run `causeway leave --force` here, and repeat the command"
+        );
     }
     let (lost, options) = (lost_address(layout)?, files::read(&layout.store())?.unwrap_or_default());
     let is_here = Netlink::open()?.addresses(None)?.iter().any(|(_, net)| net.addr() == IpAddr::V4(address));

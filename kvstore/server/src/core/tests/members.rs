@@ -8,7 +8,7 @@ use raft::eraftpb::HardState;
 use super::{Machine, load, text};
 use crate::{
     core::{
-        Answer, CallId, Caller, Failure, Options, Request,
+        Answer, CallId, Caller, Failure, Options, Request, SecondStore,
         auth::Principal,
         members::{Action, Member, MemberChange, Members},
         message::{Body, Envelope, StateHash},
@@ -201,4 +201,27 @@ fn writes_are_refused_only_while_no_majority_has_room() {
     three.ask(third, Request::Alarm(freeze, freeze.encode_to_vec().into()), 9).unwrap().unwrap();
     three.pass(Duration::from_secs(3));
     assert_eq!(three.alarms(third), [(NO_SPACE, id(first))], "an administrator's alarm stays");
+}
+
+#[test]
+fn a_member_tells_of_one_that_only_the_others_hear() {
+    let mut three = Three::new(None);
+    let [leader, first, second] = three.roles();
+    let errors = |three: &Three| [leader, first, second].map(|at| three.machines[at].core.status().errors.len());
+    three.change = Box::new(move |message| (message.from, message.to) != (id(first), id(second)));
+    three.pass(Duration::from_secs(5));
+    assert_eq!(errors(&three), [0, 0, 1]);
+    three.change = Box::new(move |message| message.from != id(first));
+    three.pass(Duration::from_secs(5));
+    assert_eq!(errors(&three), [0, 0, 0], "one that is down is no fault of the others");
+}
+
+#[test]
+fn one_of_several_members_tells_of_a_later_recovery_and_goes_on() {
+    let core = &mut Three::new(None).machines[0].core;
+    core.handle_second_store("https://a:1", Some(SecondStore { cluster: 0xab, is_later: true }));
+    assert_eq!(core.status().errors, ["it has found a second store, ab, at https://a:1"]);
+    assert_eq!(core.stopped, None);
+    core.handle_second_store("https://a:1", None);
+    assert!(core.status().errors.is_empty());
 }

@@ -223,6 +223,6 @@ fn go_on_alone(data: &Path) -> Result<bool, RecoverError> {
     match kvstore_server::inspect(data) {
         Err(RecoverError::NothingToKeep) => Ok(false),
         Ok(stored) if stored.is_removed => Ok(false),
-        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data)).map(|()| true),
+        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data, &[])).map(|()| true),
     }
 }

@@ -1,0 +1,57 @@
+//! What is wrong although this member serves: it does not hear a member that the others hear, or a second store works.
+//!
+//! Both are among the errors of its status. A member that nobody hears is not, since etcd's clients take any error for a fault of the
+//! member that reports it.
+
+use std::{collections::BTreeMap, time::Instant};
+
+use super::{Core, Halt};
+
+/// A store with a leader at the address of a member from before a recovery.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct SecondStore {
+    pub(crate) cluster: u64,
+    /// It comes from a later recovery than this one.
+    pub(crate) is_later: bool,
+}
+
+#[derive(Default)]
+pub(super) struct Warnings {
+    /// Since when others hear these members, and this one does not.
+    unheard_since: BTreeMap<u64, Instant>,
+    /// Those for which this has lasted longer than a start or a stop takes to get around.
+    unheard: Vec<u64>,
+    /// By peer URL.
+    second_stores: BTreeMap<String, u64>,
+}
+
+impl Core {
+    /// The only member gives way to a later recovery. One of several would leave the others to go on, and none to tell of it.
+    pub(crate) fn handle_second_store(&mut self, url: &str, second: Option<SecondStore>) {
+        let Some(SecondStore { cluster, is_later }) = second else {
+            self.warnings.second_stores.remove(url);
+            return;
+        };
+        if is_later && self.state.members.is_alone() {
+            self.stopped.get_or_insert_with(|| Halt::RecoveredAgain { url: url.to_owned(), cluster });
+        }
+        self.warnings.second_stores.insert(url.to_owned(), cluster);
+    }
+
+    pub(super) fn note_unheard_members(&mut self, now: Instant) {
+        let is_unheard = |id: &u64| !self.is_active(now, *id) && self.is_heard_by_another(now, *id);
+        let since = |id| (id, self.warnings.unheard_since.get(&id).copied().unwrap_or(now));
+        let unheard_since: BTreeMap<_, _> = self.others().filter(is_unheard).map(since).collect();
+        let lasting = unheard_since.iter().filter(|(_, since)| now > **since + 2 * self.options.election());
+        self.warnings.unheard = lasting.map(|(id, _)| *id).collect();
+        self.warnings.unheard_since = unheard_since;
+    }
+
+    pub(super) fn warnings(&self) -> impl Iterator<Item = String> + '_ {
+        let unheard = self.warnings.unheard.iter().filter_map(|id| self.state.members.get(*id));
+        let unheard =
+            unheard.map(|member| format!("it is not reached by member {}, which reaches others", member.name));
+        let second = |(url, cluster)| format!("it has found a second store, {cluster:x}, at {url}");
+        unheard.chain(self.warnings.second_stores.iter().map(second))
+    }
+}
