@@ -1,6 +1,6 @@
 //! `causeway recover`, and the ways back for the other servers and hosts.
 
-use anyhow::Result;
+use anyhow::{Context, Result};
 use testbed::wait_until;
 
 use super::{add_pod, begin, follow, grow, has_voters, start};
@@ -13,10 +13,12 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .stage("a cluster", begin)
         .stage("three servers", grow)
         .stage("a working store", a_working_store_is_left_alone)
+        .step("a closed port", a_closed_port_between_followers_is_not_ok)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
         .stage("a restore while the others are off", servers_that_were_off_stop_their_members)
+        .stage("a second recovery", the_later_of_two_recoveries_holds)
         .stage("another address", the_survivor_moves)
         .run();
 }
@@ -40,6 +42,16 @@ fn a_working_store_is_left_alone(hosts: &Hosts) -> Result<()> {
     refuses(a3, "causeway recover --force --address 192.0.2.1", "already")?;
     a3.run("systemctl start causeway-store; causeway status --brief --wait")?;
     has_value(a3, "later")
+}
+
+/// Regression: all was OK, and the next restart of the leader stopped the store.
+fn a_closed_port_between_followers_is_not_ok(hosts: &Hosts) -> Result<()> {
+    let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    a1.run("causeway kvstore member move-leader a1")?;
+    a3.run("iptables -I INPUT -s 192.168.50.32 -p tcp --dport 2380 -j DROP")?;
+    says(a1, "causeway status --brief || true", |brief| brief.contains("a3 is not reached by member a2"))?;
+    says(a1, "causeway doctor || true", |found| found.contains("must reach the peer port"))?;
+    a3.run("iptables -D INPUT 1; causeway status --brief --wait").map(drop)
 }
 
 /// Regression: a member without a leader was taken for one that does not answer.
@@ -89,6 +101,26 @@ fn servers_that_were_off_stop_their_members(hosts: &Hosts) -> Result<()> {
     has_voters(a2, &["a1", "a2", "a3"])
 }
 
+/// Regression: both went on for good, and both were OK. The first is made by the commands of 0.3.0.
+fn the_later_of_two_recoveries_holds(hosts: &Hosts) -> Result<()> {
+    let (a1, a2, a3) = (hosts.host("a1")?, hosts.host("a2")?, hosts.host("a3")?);
+    let token = a2.run("causeway token --server")?;
+    [a1, a2, a3].iter().try_for_each(|host| host.run("systemctl stop causeway-join causeway-store").map(drop))?;
+    a1.run(
+        "rm -r /var/lib/causeway-store
+         causeway kvstore snapshot restore /mnt/store.snapshot --data-dir=/var/lib/causeway-store
+         causeway up; systemctl stop causeway-store",
+    )?;
+    a2.run("causeway recover")?;
+    a1.run("systemctl start causeway-store || true")?;
+    says(a1, "cat /var/lib/causeway-store/retired", |reason| reason.contains("that came after its own"))?;
+    a3.run("systemctl start causeway-store || true")?;
+    [a1, a3]
+        .iter()
+        .try_for_each(|host| host.run(&format!("causeway join --server 192.168.50.32 {token}")).map(drop))?;
+    has_voters(a2, &["a1", "a2", "a3"])
+}
+
 /// siderolabs/talos#12720. Regression: a store that had ever admitted servers could not move.
 fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
     let (a2, a4) = (hosts.host("a2")?, hosts.host("a4")?);
@@ -114,11 +146,24 @@ fn a_new_machine_takes_the_place_of_all_servers() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
         .stage("three servers", grow)
+        .step("a clone", a_clone_leaves_its_original_alone)
         .stage("a copy, and the loss of all", all_servers_are_lost)
         .stage("wrong snapshots", wrong_snapshots_are_refused)
         .stage("a new machine", a_new_machine_recovers)
         .stage("former servers", former_servers_undo_nothing)
         .run();
+}
+
+/// Regression: `join --server` and `leave` removed the member of the original.
+fn a_clone_leaves_its_original_alone(hosts: &Hosts) -> Result<()> {
+    let (a3, b1) = (hosts.host("a3")?, hosts.host("b1")?);
+    let token = a3.run("tar -C / -cf /mnt/clone.tar etc/causeway; causeway token --server")?;
+    b1.run("tar -C / -xf /mnt/clone.tar")?;
+    for command in [format!("causeway join --server 192.168.50.31 {token}"), "causeway leave".to_owned()] {
+        refuses(b1, &command, "has the files of the server at 192.168.50.33")?;
+    }
+    b1.run("causeway leave --force")?;
+    has_voters(a3, &["a1", "a2", "a3"])
 }
 
 fn all_servers_are_lost(hosts: &Hosts) -> Result<()> {
@@ -171,4 +216,43 @@ fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
     says(b1, "causeway kvstore member list", |list| list.contains(", a1, ") && list.contains(", a2, "))?;
     b1.run("causeway kvstore member remove a2")?;
     says(a2, "causeway status --brief || true", |brief| brief.contains("this server's member has stopped for good"))
+}
+
+#[test]
+fn an_only_server_comes_back_on_another_machine() {
+    on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a4", 34), ("b1", 35)]))
+        .stage("a cluster", begin)
+        .stage("an older copy", an_older_copy_undoes_no_revocation)
+        .stage("no snapshot", the_store_begins_empty)
+        .run();
+}
+
+/// Regression: the revoked host could write again, and the former token was valid.
+fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
+    const PAGE: &str = include_str!("../../../docs/troubleshooting.md");
+    let (_, section) = PAGE.split_once("## The first host is gone\n").context("the page has no such section")?;
+    let way_back = section.split("```\n").nth(3).context("it has no second block of commands")?;
+    let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
+    hosts.host("a2")?.run("$(cat /mnt/join)")?;
+    a1.run(
+        "cd /mnt; tar -C / -cf causeway-etc.tar etc/causeway
+         causeway token --revoke a2; causeway token --renew >token; causeway kvstore snapshot save causeway.snapshot",
+    )?;
+    a1.lose()?;
+    b1.run(&format!("cd /mnt; {{ {} }} >log", way_back.replace("NEW", "192.168.50.35")))?;
+    says(b1, "cat /etc/causeway/pki/hosts", |known| known.contains("a2 revoked"))?;
+    b1.run("causeway token | cmp - /mnt/token; head -1 /mnt/log | grep -f /mnt/token >/mnt/join")?;
+    hosts.host("a4")?.run("$(cat /mnt/join)").map(drop)
+}
+
+/// Regression: after `token --server`, neither `up` nor `recover` began without data.
+fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
+    let b1 = hosts.host("b1")?;
+    b1.run("causeway token --server; causeway status --brief --wait")?;
+    refuses(b1, "causeway recover --empty", "nothing is changed: this server has the data")?;
+    b1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
+    refuses(b1, "causeway recover", "--empty")?;
+    b1.run("causeway recover --empty")?;
+    says(b1, "causeway node list", |nodes| nodes.contains("/a4"))?;
+    says(hosts.host("a4")?, &format!("{} || true", add_pod("afresh")), |added| added.contains("10.3.1."))
 }
