@@ -167,8 +167,23 @@ fn install(root: &Path, arch: Arch, name: &str, program: &Path) -> Result<()> {
         _ => ("QEMU_SET_ENV", "LD_TRACE_LOADED_OBJECTS=1"),
     };
     let listed = repo::output(arch.command(program).env(variable, value))?;
-    let mut libraries = listed.split_whitespace().filter_map(|word| word.strip_prefix('/'));
-    libraries.try_for_each(|library| copy(&arch.root().join(library), &root.join(library)))
+    places(&listed)?.iter().try_for_each(|(here, in_image)| copy(&arch.root().join(here), &root.join(in_image)))
+}
+
+/// Each library of the loader's list, with its place in the image. That has no cache of the loader, so all that are looked for by name
+/// go beside the C library.
+fn places(listed: &str) -> Result<Vec<(&Path, PathBuf)>> {
+    fn path(line: &str) -> Option<&Path> {
+        line.split_whitespace().find_map(|word| word.strip_prefix('/')).map(Path::new)
+    }
+    let libc = listed.lines().filter_map(path).find(|library| library.ends_with("libc.so.6"));
+    let folder = libc.and_then(Path::parent).with_context(|| format!("no C library is among {listed}"))?;
+    let place = |line| {
+        let here = path(line)?;
+        let is_by_name = line.contains("=>") && !line.trim_start().starts_with('/');
+        Some((here, if is_by_name { folder.join(here.file_name()?) } else { here.to_owned() }))
+    };
+    Ok(listed.lines().filter_map(place).collect())
 }
 
 fn copy(from: &Path, to: &Path) -> Result<()> {
@@ -203,6 +218,14 @@ mod tests {
     fn the_chart_names_the_image_of_this_version() {
         let chart = fs::read_to_string(repo::root().join("deploy/helm/causeway/Chart.yaml")).unwrap();
         assert!(chart.contains(concat!("\nappVersion: ", env!("CARGO_PKG_VERSION"), "\n")), "{chart}");
+    }
+
+    #[test]
+    fn a_library_of_another_compiler_goes_where_the_loader_looks() {
+        let listed = "\tlinux-vdso.so.1 (0x1)\n\tlibgcc_s.so.1 => /opt/gcc/lib/libgcc_s.so.1 (0x2)\n\
+                      \tlibc.so.6 => /lib/x/libc.so.6 (0x3)\n\t/lib64/ld-linux.so.2 (0x4)\n";
+        let in_image: Vec<_> = places(listed).unwrap().into_iter().map(|(_, in_image)| in_image).collect();
+        assert_eq!(in_image, ["lib/x/libgcc_s.so.1", "lib/x/libc.so.6", "lib64/ld-linux.so.2"].map(PathBuf::from));
     }
 
     #[test]
