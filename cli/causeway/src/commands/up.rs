@@ -107,7 +107,10 @@ pub(super) async fn set_up(host: &Host, options: &SetupOptions) -> Result<ExitCo
             eprintln!("every other host of the cluster finds the store by this command, as root:");
         }
     }
-    print(&format!("causeway join {} {}\n", setup.address, setup.token))?;
+    // A restored store may have a later token than this host's files.
+    let has_shared = started == Started::Yes && bootstrap::share_secrets(&layout).await.is_ok();
+    let token = if has_shared { bootstrap::current(&layout)? } else { setup.token };
+    print(&format!("causeway join {} {token}\n", setup.address))?;
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
 }
 
