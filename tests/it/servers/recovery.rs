@@ -227,7 +227,7 @@ fn an_only_server_comes_back_on_another_machine() {
         .run();
 }
 
-/// Regression: the revoked host could write again, and the former token was valid.
+/// Regression: the revoked host could write again, and the former token was valid. `join` waited for the lost host's keys.
 fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
     const PAGE: &str = include_str!("../../../docs/troubleshooting.md");
     let (_, section) = PAGE.split_once("## The first host is gone\n").context("the page has no such section")?;
@@ -248,7 +248,7 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
 /// Regression: after `token --server`, neither `up` nor `recover` began without data.
 fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
     let b1 = hosts.host("b1")?;
-    b1.run("causeway token --server; causeway status --brief --wait")?;
+    b1.run("causeway token --server; causeway up")?;
     refuses(b1, "causeway recover --empty", "nothing is changed: this server has the data")?;
     b1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
     refuses(b1, "causeway recover", "--empty")?;

@@ -32,6 +32,9 @@ const REFUSED: Duration = Duration::from_secs(3);
 /// The agent's alarm when another machine has its name or address.
 const REGISTRATION: &str = "node/registration";
 
+/// How the names of the alarms end that a restore of the store leaves, for minutes or until the user acts.
+const AFTER_RESTORE: [&str; 2] = ["/store-unknown", "k8s/applied"];
+
 #[derive(clap::Args)]
 pub(crate) struct Host {
     #[command(flatten)]
@@ -134,11 +137,24 @@ impl Host {
         if let Some(alarm) = alarms.iter().find(|alarm| alarm.name == REGISTRATION) {
             return Err(Lack::Registration(visible(&alarm.message)));
         }
+        let is_of_restore = |name: &str| AFTER_RESTORE.iter().any(|end| name.ends_with(end));
+        if does_its_work(&health) && !alarms.is_empty() && alarms.iter().all(|alarm| is_of_restore(&alarm.name)) {
+            alarms.iter().for_each(|alarm| eprintln!("note: {}", visible(&alarm.message)));
+            return Ok(());
+        }
         let store = (health.kvstore.state != State::Ok).then_some(&*health.kvstore.msg);
         let causes = store.into_iter().chain(alarms.iter().map(|alarm| &*alarm.message));
         let parts: Vec<&str> = std::iter::once(&*health.cilium.msg).chain(causes).collect();
         Err(Lack::Health(visible(&parts.join(": "))))
     }
+}
+
+/// Whatever its alarms say.
+fn does_its_work(health: &Healthz) -> bool {
+    health.kvstore.state == State::Ok
+        && health.waiting_for.is_empty()
+        && health.controllers.iter().all(|controller| controller.failing == 0)
+        && health.cluster_mesh.clusters.iter().all(|cluster| cluster.ready)
 }
 
 /// The node name of this host's agent.
