@@ -6,7 +6,7 @@ use etcd_client::ResponseHeader;
 use futures_util::future::{join_all, select_ok};
 use tokio::time::timeout;
 
-use super::{client, known_endpoints, member_client};
+use super::{known_endpoints, member_client};
 use crate::{Address, EtcdConfig, HostAlias};
 
 /// Among the errors in the status of a member of our store.
@@ -47,9 +47,12 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let mut sources = vec![config.clone()];
     let known = Some(known_endpoints(config)).filter(|urls| urls.len() > 1).unwrap_or_default();
     sources.extend(known.iter().flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))));
-    let listings = sources
-        .iter()
-        .map(|source| Box::pin(async move { client(source).await.map_err(drop)?.member_list().await.map_err(drop) }));
+    // Such as a user who may not read the client's key.
+    if crate::Etcd::connect(config, false).is_err() {
+        return Vec::new();
+    }
+    let list = async |source| member_client(source).await.map_err(drop)?.member_list().await.map_err(drop);
+    let listings = sources.iter().map(|source| Box::pin(list(source)));
     let silent = |url: &String| MemberState {
         name: url.clone(),
         is_learner: false,
@@ -59,9 +62,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     };
     let list = match timeout(limit, select_ok(listings)).await {
         Ok(Ok((list, _))) => list,
-        // Such as a user who may not read the client's key.
-        Ok(Err(())) => return Vec::new(),
-        Err(_) => return known.iter().map(silent).collect(),
+        Ok(Err(())) | Err(_) => return known.iter().map(silent).collect(),
     };
     let members = list.members();
     let learned = members.iter().flat_map(etcd_client::Member::client_urls);

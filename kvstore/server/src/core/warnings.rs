@@ -49,6 +49,8 @@ impl Core {
 
     pub(super) fn warnings(&self) -> impl Iterator<Item = String> + '_ {
         let unheard = self.warnings.unheard.iter().filter_map(|id| self.state.members.get(*id));
+        // One without a name has not finished its first start.
+        let unheard = unheard.filter(|member| !member.name.is_empty());
         let unheard =
             unheard.map(|member| format!("it is not reached by member {}, which reaches others", member.name));
         let second = |(url, cluster)| format!("it has found a second store, {cluster:x}, at {url}");
