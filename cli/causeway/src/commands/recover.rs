@@ -139,7 +139,11 @@ impl Recovery {
             Source::Nothing => Some(EMPTY_REVISION),
         };
         let mut members = bootstrap::ask_members(layout).await?;
-        if members.iter().filter(|member| !member.is_own && !member.has_leader).count() > 1 {
+        // A member keeps its leader for a moment after it has lost the majority.
+        let is_led_by_silent = members.iter().all(|member| member.is_own && member.has_leader && member.voters > 1);
+        if (is_led_by_silent && !members.is_empty())
+            || members.iter().filter(|member| !member.is_own && !member.has_leader).count() > 1
+        {
             tokio::time::sleep(ELECTION).await;
             members = bootstrap::ask_members(layout).await?;
         }
@@ -276,6 +280,12 @@ fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String>
             working.host
         ));
     }
+    if members.iter().any(|member| member.has_leader && member.voters > 1) {
+        return Some(
+            "the store works, since this server's member has a leader. The others do not answer here: open their TCP port 2379"
+                .to_owned(),
+        );
+    }
     if own_revision.is_none() && members.iter().any(|member| member.has_leader) {
         return Some("the store works, and the snapshot would take the place of its data".to_owned());
     }
@@ -310,6 +320,7 @@ mod tests {
             revision,
             has_leader,
             knows_this_server: true,
+            voters: 1,
         }
     }
 
@@ -325,6 +336,8 @@ mod tests {
         assert_eq!(objection(&[member("own", 5, true)], Some(5)), None, "a run that was cut short is repeated");
         assert!(objection(&[member("a2", 5, true)], Some(5)).unwrap().contains("the store works"));
         assert!(objection(&[member("own", 5, true)], None).unwrap().contains("the store works"));
+        let cut_off = Answering { voters: 3, ..member("own", 5, true) };
+        assert!(objection(&[cut_off], Some(5)).unwrap().contains("this server's member has a leader"));
         let survivors = [member("own", 5, false), member("a2", 9, false)];
         assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
         assert_eq!(objection(&survivors, None), None);

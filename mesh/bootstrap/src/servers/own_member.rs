@@ -39,8 +39,11 @@ impl OwnMember {
         })
     }
 
+    /// Another server may have got this one's former address. A member that has never started has no name.
     pub(crate) fn is(&self, member: &Member) -> bool {
-        member.peer_urls().iter().chain(member.client_urls()).any(|url| self.urls.contains(url))
+        let is_other = !["", "default"].contains(&member.name())
+            && self.name.as_ref().is_some_and(|name| name.as_str() != member.name());
+        !is_other && member.peer_urls().iter().chain(member.client_urls()).any(|url| self.urls.contains(url))
     }
 }
 

@@ -45,6 +45,8 @@ pub struct Answering {
     pub has_leader: bool,
     /// Whether its store has this server's member.
     pub knows_this_server: bool,
+    /// How many members of its store vote.
+    pub voters: usize,
 }
 
 /// Asks each member that this server has heard of.
@@ -66,7 +68,16 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
             let list = store.member_list().await.ok()?;
             let knows_this_server = list.members().iter().any(|member| own_member.is(member));
             let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
-            Some(Answering { host, is_own, cluster_id, revision, has_leader: status.leader() != 0, knows_this_server })
+            let voters = list.members().iter().filter(|member| !member.is_learner()).count();
+            Some(Answering {
+                host,
+                is_own,
+                cluster_id,
+                revision,
+                has_leader: status.leader() != 0,
+                knows_this_server,
+                voters,
+            })
         }));
     }
     let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
@@ -94,8 +105,15 @@ pub fn known_peer_urls(layout: &Layout) -> Result<Vec<String>> {
 pub async fn original_server(layout: &Layout) -> Result<Option<Ipv4Addr>> {
     let Some(address) = lost_address(layout)? else { return Ok(None) };
     let config = only_at(&admin_config(layout)?, &address.to_string());
-    let asking = async { kvstore::member_client(&config).await.ok()?.status().await.ok() };
-    Ok(timeout(ASKING, asking).await.ok().flatten().map(|_| address))
+    let asking = async {
+        let list = kvstore::member_client(&config).await.ok()?.member_list().await.ok()?;
+        let id = list.header()?.member_id();
+        list.members().iter().find(|member| member.id() == id).map(|member| member.name().to_owned())
+    };
+    // Another server may have got that address.
+    let own = OwnMember::read(layout)?.name;
+    let is_original = |name: &String| own.is_none_or(|own| own.as_str() == name);
+    Ok(timeout(ASKING, asking).await.ok().flatten().filter(is_original).map(|_| address))
 }
 
 /// A cluster that began without users in its store has no root.
@@ -207,7 +225,8 @@ pub async fn rejoin(
         );
     }
     // One without a name is the learner that an earlier attempt has added.
-    for id in list.members().iter().filter(|member| own.is(member) && !member.name().is_empty()).map(Member::id) {
+    let is_own = |member: &&Member| own.is(member) && !member.name().is_empty();
+    for id in list.members().iter().filter(is_own).map(Member::id) {
         let removed = timeout(STORE_TIMEOUT, store.member_remove(id)).await.with_context(silent)?;
         removed.context("nothing is changed: the store does not let this host's former member go")?;
     }
