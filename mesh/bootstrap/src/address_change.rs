@@ -74,8 +74,8 @@ pub(crate) fn move_store(
     paths.iter().try_for_each(|path| replace(path, &format!("//{old}:"), &format!("//{new}:")))
 }
 
-/// Points a host that has joined at the store on `first_host`, if its own endpoint is silent and the store answers there
-/// with a certificate of the cluster. Returns whether it did.
+/// Points a host that has joined at the store on `first_host`, if that answers with a certificate of the cluster, and
+/// the host's own is silent or another one. Returns whether it did.
 ///
 /// # Errors
 ///
@@ -85,15 +85,20 @@ pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool>
     let [endpoint] = &config.endpoints[..] else { return Ok(false) };
     let (old, new) = (format!("//{}:", host_of(endpoint)), format!("//{}:", first_host.host));
     let moved = EtcdConfig { endpoints: vec![endpoint.replace(&old, &new)], ..config.clone() };
-    if old == new || answers(&config).await || !answers(&moved).await {
+    if old == new {
+        return Ok(false);
+    }
+    let (own, given) = tokio::join!(store_id(&config), store_id(&moved));
+    if given.is_none() || given == own {
         return Ok(false);
     }
     replace(&layout.store_client(), &old, &new).map(|()| true)
 }
 
-async fn answers(config: &EtcdConfig) -> bool {
-    let Ok(store) = Etcd::connect(config, false) else { return false };
-    matches!(tokio::time::timeout(TIMEOUT, store.status()).await, Ok(Ok(_)))
+/// `None` if the store does not answer.
+async fn store_id(config: &EtcdConfig) -> Option<u64> {
+    let store = Etcd::connect(config, false).ok()?;
+    Some(tokio::time::timeout(TIMEOUT, store.status()).await.ok()?.ok()?.header.cluster_id)
 }
 
 fn replace(path: &Path, old: &str, new: &str) -> Result<()> {

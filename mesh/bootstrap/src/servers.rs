@@ -115,7 +115,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
 /// When the store refuses the member, or a file cannot be written.
 pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<()> {
     ensure!(
-        layout.store_data.read_dir().map_or(true, |mut files| files.next().is_none()),
+        layout.store_data.read_dir().map_or(true, |files| files.flatten().all(|file| file.file_name() == "lost+found")),
         "{} holds the data of another store: remove it",
         layout.store_data.display()
     );
@@ -135,7 +135,8 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
     if layout.has_own_etcd() {
         return Ok(());
     }
-    writer.pair(ROOT, || Ok(authority.issue(ROOT, &[], Purpose::Client)?))?;
+    // That of an earlier attempt may be from a wrong clock.
+    writer.replace_pair(ROOT, &authority.issue(ROOT, &[], Purpose::Client)?)?;
     issue_member(&mut writer, layout, address, node)?;
     let members =
         tokio::time::timeout(STORE_TIMEOUT, add_learner(&root_config(layout)?, node, &peer_url(address))).await;
