@@ -14,6 +14,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .stage("three servers", grow)
         .stage("a working store", a_working_store_is_left_alone)
         .step("a closed port", a_closed_port_between_followers_is_not_ok)
+        .step("closed client ports", a_majority_that_does_not_answer_here_is_left_alone)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
@@ -54,12 +55,21 @@ fn a_closed_port_between_followers_is_not_ok(hosts: &Hosts) -> Result<()> {
     a3.run("iptables -D INPUT 1; causeway status --brief --wait").map(drop)
 }
 
-/// Regression: a member without a leader was taken for one that does not answer.
+/// Regression: `recover` stopped the two others, although the own member followed one of them.
+fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<()> {
+    let a3 = hosts.host("a3")?;
+    a3.run("iptables -I OUTPUT -o eth0 -p tcp --dport 2379 -j REJECT --reject-with tcp-reset")?;
+    refuses(a3, "causeway recover", "this server's member has a leader")?;
+    a3.run("iptables -D OUTPUT 1; causeway status --brief --wait").map(drop)
+}
+
+/// Regression: a member without a leader was taken for one that does not answer. `status --brief` was OK until the agent had noticed it.
 fn the_server_with_the_latest_writes_is_named(hosts: &Hosts) -> Result<()> {
     let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
     a3.run("systemctl stop causeway-store")?;
     wait_until("the others take a write", WITHIN, || a1.run("causeway kvstore set --key k --value latest"))?;
     hosts.host("a2")?.run("systemctl stop causeway-store")?;
+    a1.run("end=$((SECONDS + 5)); while ((SECONDS < end)); do if causeway status --brief; then exit 1; fi; sleep 0.2; done")?;
     says(a3, "causeway recover --dry-run || true", |said| said.contains("the member at 192.168.50.31 has revision"))?;
     hosts.host("a2")?.run("systemctl start causeway-store")?;
     a3.run("systemctl start causeway-store; causeway status --brief --wait").map(drop)
@@ -242,7 +252,10 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
     b1.run(&format!("cd /mnt; {{ {} }} >log", way_back.replace("NEW", "192.168.50.35")))?;
     says(b1, "cat /etc/causeway/pki/hosts", |known| known.contains("a2 revoked"))?;
     b1.run("causeway token | cmp - /mnt/token; head -1 /mnt/log | grep -f /mnt/token >/mnt/join")?;
-    hosts.host("a4")?.run("$(cat /mnt/join)").map(drop)
+    // Regression: the host stayed with a former store that answered.
+    a1.run("ip link set eth0 up; systemctl start causeway-store")?;
+    hosts.host("a4")?.run("$(cat /mnt/join); grep -q 192.168.50.35 /etc/causeway/store-client.yaml")?;
+    a1.lose()
 }
 
 /// Regression: after `token --server`, neither `up` nor `recover` began without data.
