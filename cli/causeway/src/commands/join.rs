@@ -41,6 +41,11 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let node = host::node_name(&layout)?;
     let (kit, local) = bootstrap::fetch_server_kit(&args.first_host, &args.token, &node).await?;
     args.token = kit.plain_token(&args.token);
+    ensure!(
+        !(layout.store().exists() && !bootstrap::may_have_other_servers(&layout) && is_own_token(&args, &layout)?),
+        "nothing is changed: this host's files are from before the cluster had other servers, so it runs a second store. Run \
+         `causeway leave --force` here, and repeat the command"
+    );
     // The agent of a server that comes back may reach no store before its own member runs.
     let is_server =
         layout.store().exists() && bootstrap::may_have_other_servers(&layout) && is_own_token(&args, &layout)?;
