@@ -26,7 +26,7 @@ use std::{
 
 use parking_lot::Mutex;
 use runtime::Tasks;
-use tokio::sync::mpsc;
+use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
     core::{Transfer, members::Member, message::Envelope},
@@ -34,7 +34,7 @@ use crate::{
     driver::{Handle, SnapshotInbox},
     edge::Listener,
 };
-use frames::{Hello, Purpose, Replaced};
+use frames::{Hello, Purpose, Replaced, Welcome};
 use link::Link;
 
 pub(crate) use dial::{Dialer, View, ask_for_members, ask_for_view};
@@ -75,7 +75,8 @@ struct Network {
     options: Options,
     handle: Handle,
     inbox: SnapshotInbox,
-    former: FormerMembers,
+    /// Empty without a recovery.
+    former: SetOnce<FormerMembers>,
     tasks: Tasks,
     /// Peer URLs by member. Those of removed members stay, so that these can be told.
     addresses: Mutex<HashMap<u64, Vec<String>>>,
@@ -101,7 +102,7 @@ impl Transport {
         let (tasks, outgoing) = (Tasks::default(), handle.connect_peers());
         let (addresses, members, receiving, warned_at) = Default::default();
         let network = Arc::new(Network {
-            former: FormerMembers::read(&options.data_dir),
+            former: SetOnce::new_with(Some(FormerMembers::read(&options.data_dir)).filter(|it| !it.urls.is_empty())),
             options,
             handle,
             inbox,
@@ -147,7 +148,13 @@ impl Network {
         let mut failed = io::Error::other("its peer URLs are not known");
         for url in urls {
             match self.options.dialer.connect(&url, &hello).await {
-                Ok((connection, _)) => return Ok(connection),
+                Ok((connection, Welcome { recovered_at, former_urls, .. })) => {
+                    if !former_urls.is_empty() {
+                        // The first list stays.
+                        drop(self.former.set(FormerMembers { recovered_at, urls: former_urls.into_iter().collect() }));
+                    }
+                    return Ok(connection);
+                }
                 Err(error) => {
                     if let Some(Replaced(successor)) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
                         self.handle.replaced(to, *successor);

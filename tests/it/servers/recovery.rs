@@ -216,6 +216,8 @@ fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
     a2.run(&format!("{PLUG_IN}; systemctl start causeway-store causeway-join causeway-agent || true"))?;
     says(a2, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
     a2.run(join)?;
+    // Regression: only the recovered server called the former ones.
+    says(a2, "cat /var/lib/causeway-store/former-members", |urls| urls.contains("192.168.50.33"))?;
     for host in [a2, b1] {
         says(host, "cat /etc/causeway/pki/hosts", |known| known.contains("a4 revoked"))?;
     }

@@ -27,6 +27,11 @@ pub(crate) enum Halt {
     )]
     LostData { member: u64, witness: u64, had: Progress, has: Progress },
     #[error(
+        "this member has lost data: its own is from before its cluster had other members, such as {witness:x}; remove member \
+         {member:x} from the cluster, add it as a new one, and empty its data directory"
+    )]
+    ForgottenMembers { member: u64, witness: u64 },
+    #[error(
         "this member has writes that its leader {leader:x} lacks: a majority of the members was started with older or empty \
          disks, and has gone on without them. To keep those writes, stop all others and start this one with \
          --force-new-cluster. To give them up, remove member {member:x} from the cluster, add it as a new one, and empty \
@@ -52,6 +57,7 @@ impl Halt {
             self,
             Self::Removed
                 | Self::LostData { .. }
+                | Self::ForgottenMembers { .. }
                 | Self::OtherHistory { .. }
                 | Self::Replaced { .. }
                 | Self::RecoveredAgain { .. }

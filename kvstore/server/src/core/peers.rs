@@ -123,6 +123,9 @@ impl Core {
     /// The body, unless the message must be ignored.
     pub(super) fn open(&mut self, now: Instant, envelope: Envelope) -> Option<Body> {
         let Envelope { from, to, sender_has, receiver_had, body, tip, lacks_room, hears } = envelope;
+        if to == self.state.member && receiver_had.index > 0 && self.has_always_been_alone() {
+            self.stopped.get_or_insert(Halt::ForgottenMembers { member: to, witness: from });
+        }
         // A sender that is not in the list may have been added while this member was away.
         if to != self.state.member || from == to || !self.state.members.has_list() || self.stopped.is_some() {
             return None;
@@ -187,7 +190,7 @@ impl Core {
         let ping = |id| Envelope { hears: hears.clone(), ..self.envelope(id, Body::Ping(self.hash_check.own)) };
         let pings: Vec<Envelope> = self.others().map(ping).collect();
         self.peers.outgoing.extend(pings);
-        self.note_unheard_members(now);
+        self.update_warnings(now);
     }
 
     pub(super) fn is_heard_by_another(&self, now: Instant, id: u64) -> bool {
@@ -233,6 +236,11 @@ impl Core {
     pub(super) fn known_progress(&self, id: u64) -> Progress {
         let published = self.state.members.get(id).and_then(|member| member.started_with).unwrap_or_default();
         self.peers.rows.get(&id).map_or(published, |peer| peer.progress.max(published))
+    }
+
+    /// The first addition of a member makes the list, and may be in the part of the log that is not applied yet.
+    fn has_always_been_alone(&self) -> bool {
+        !self.state.members.has_list() && self.state.applied == self.consensus.last_index()
     }
 
     fn halt_for_lost_data(&mut self, witness: u64, had: Progress) {

@@ -7,6 +7,9 @@ use std::{collections::BTreeMap, time::Instant};
 
 use super::{Core, Halt};
 
+/// Ticks after which a second store that is no longer heard of is forgotten.
+const FORGET_AFTER: u64 = 150;
+
 /// A store with a leader at the address of a member from before a recovery.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct SecondStore {
@@ -21,24 +24,25 @@ pub(super) struct Warnings {
     unheard_since: BTreeMap<u64, Instant>,
     /// Those for which this has lasted longer than a start or a stop takes to get around.
     unheard: Vec<u64>,
-    /// By peer URL.
-    second_stores: BTreeMap<String, u64>,
+    /// By peer URL or a member's name, with the tick at which each was last heard of.
+    second_stores: BTreeMap<String, (SecondStore, u64)>,
 }
 
 impl Core {
     /// The only member gives way to a later recovery. One of several would leave the others to go on, and none to tell of it.
     pub(crate) fn handle_second_store(&mut self, url: &str, second: Option<SecondStore>) {
-        let Some(SecondStore { cluster, is_later }) = second else {
+        let Some(second @ SecondStore { cluster, is_later }) = second else {
             self.warnings.second_stores.remove(url);
             return;
         };
         if is_later && self.state.members.is_alone() {
             self.stopped.get_or_insert_with(|| Halt::RecoveredAgain { url: url.to_owned(), cluster });
         }
-        self.warnings.second_stores.insert(url.to_owned(), cluster);
+        self.warnings.second_stores.insert(url.to_owned(), (second, self.ticks));
     }
 
-    pub(super) fn note_unheard_members(&mut self, now: Instant) {
+    pub(super) fn update_warnings(&mut self, now: Instant) {
+        self.warnings.second_stores.retain(|_, (_, heard)| self.ticks <= *heard + FORGET_AFTER);
         let is_unheard = |id: &u64| !self.is_active(now, *id) && self.is_heard_by_another(now, *id);
         let since = |id| (id, self.warnings.unheard_since.get(&id).copied().unwrap_or(now));
         let unheard_since: BTreeMap<_, _> = self.others().filter(is_unheard).map(since).collect();
@@ -53,7 +57,10 @@ impl Core {
         let unheard = unheard.filter(|member| !member.name.is_empty());
         let unheard =
             unheard.map(|member| format!("it is not reached by member {}, which reaches others", member.name));
-        let second = |(url, cluster)| format!("it has found a second store, {cluster:x}, at {url}");
-        unheard.chain(self.warnings.second_stores.iter().map(second))
+        // One place for each store is enough.
+        let stores: BTreeMap<_, _> =
+            self.warnings.second_stores.iter().map(|(at, (store, _))| (store.cluster, at)).collect();
+        unheard
+            .chain(stores.into_iter().map(|(cluster, at)| format!("it has found a second store, {cluster:x}, at {at}")))
     }
 }

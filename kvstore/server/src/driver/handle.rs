@@ -142,7 +142,11 @@ impl Handle {
         self.shared_core.wake_driver(locked);
     }
 
-    /// What works at a former member's peer URL.
+    pub(crate) fn has_list(&self) -> bool {
+        self.shared_core.lock().core.state().members.has_list()
+    }
+
+    /// What works at a former member's peer URL, or on the member of that name.
     pub(crate) fn found_at(&self, url: &str, second: Option<SecondStore>) {
         let mut locked = self.shared_core.lock();
         locked.core.handle_second_store(url, second);

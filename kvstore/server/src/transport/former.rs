@@ -2,6 +2,8 @@
 //!
 //! They would learn of a recovery by calling this member, but not if it has another address now, or if one of them was recovered too
 //! while this one was away. Of two recoveries the later one holds, because it has said that all other writes are lost.
+//!
+//! Members that join later take the list with their first connection, so the calls outlast the recovered member.
 
 use std::{
     collections::BTreeSet,
@@ -29,7 +31,7 @@ const EVERY: Duration = Duration::from_secs(2);
 pub struct FormerMembers {
     /// In milliseconds since 1970, or 0 if that is not known.
     pub(super) recovered_at: u64,
-    urls: BTreeSet<String>,
+    pub(super) urls: BTreeSet<String>,
 }
 
 impl FormerMembers {
@@ -67,10 +69,11 @@ impl FormerMembers {
 }
 
 pub(super) async fn call_all(network: Arc<Network>) {
-    if network.former.urls.is_empty() {
-        return;
+    let former = network.former.wait().await;
+    if let Err(error) = former.write(&network.options.data_dir) {
+        tracing::warn!(%error, "cannot save the list of former members");
     }
-    let calling: JoinSet<()> = network.former.urls.iter().map(|url| call(network.clone(), url.clone())).collect();
+    let calling: JoinSet<()> = former.urls.iter().map(|url| call(network.clone(), url.clone())).collect();
     calling.join_all().await;
     let file = network.options.data_dir.join(FILE);
     if let Err(error) = fs::remove_file(&file) {
@@ -80,15 +83,16 @@ pub(super) async fn call_all(network: Arc<Network>) {
 
 /// It goes on after the member has stopped, because its disk may come back from a copy.
 async fn call(network: Arc<Network>, url: String) {
-    let (cluster, replaces) = (network.options.identity.cluster_id, network.handle.former_clusters());
-    let hello = Hello { cluster, replaces, ..Hello::new(Purpose::Members) };
+    let (cluster, former) = (network.options.identity.cluster_id, network.former.wait().await);
     loop {
+        // A new member learns them with its first snapshot.
+        let hello = Hello { cluster, replaces: network.handle.former_clusters(), ..Hello::new(Purpose::Members) };
         let welcome = network.options.dialer.connect(&url, &hello).await.ok().map(|(_, welcome)| welcome);
         let has_joined = welcome.as_ref().is_some_and(|welcome| welcome.cluster == cluster);
         let working = welcome.filter(|welcome| !has_joined && welcome.leader != 0);
         let second = working.map(|other| SecondStore {
             cluster: other.cluster,
-            is_later: !hello.replaces.contains(&other.cluster) && network.former.is_before(&other, now()),
+            is_later: !hello.replaces.contains(&other.cluster) && former.is_before(&other, now()),
         });
         network.handle.found_at(&url, second);
         if has_joined {

@@ -68,6 +68,9 @@ pub(super) struct Welcome {
     /// When this member's cluster was recovered, in milliseconds since 1970. 0 unless this member calls the former ones.
     #[prost(uint64, tag = "6")]
     pub(super) recovered_at: u64,
+    /// The peer URLs of those.
+    #[prost(string, repeated, tag = "7")]
+    pub(super) former_urls: Vec<String>,
 }
 
 /// The refusal of a cluster that has taken the place of this one.

@@ -15,7 +15,7 @@ use super::{
     snapshots,
 };
 use crate::{
-    core::{members::Member, message::Body},
+    core::{SecondStore, members::Member, message::Body},
     edge::{Accepted, Listener},
 };
 
@@ -79,15 +79,19 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     let members = if purpose == Ok(Purpose::Members) { network.handle.members() } else { Vec::new() };
     // The same members may say so in answer to a call. A removed one may not.
     let is_sender = |member: &&Member| !network.options.names_members || *member.name == *name;
-    if hello.replaces.contains(&network.options.identity.cluster_id)
-        && let Some(sender) = members.iter().find(is_sender)
-    {
-        network.handle.replaced(sender.id, hello.cluster);
+    if !members.is_empty() && hello.replaces.contains(&network.options.identity.cluster_id) {
+        match members.iter().find(is_sender) {
+            Some(sender) => network.handle.replaced(sender.id, hello.cluster),
+            None => network.handle.found_at(&name, Some(SecondStore { cluster: hello.cluster, is_later: false })),
+        }
     }
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
     let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
-    let recovered_at = network.former.recovered_at;
-    connection.send(&Welcome { refusal, cluster, members, replaces, leader, recovered_at }, PATIENCE).await?;
+    let former = network.former.get().cloned().unwrap_or_default();
+    let (recovered_at, former_urls) = (former.recovered_at, former.urls.into_iter().collect());
+    connection
+        .send(&Welcome { refusal, cluster, members, replaces, leader, recovered_at, former_urls }, PATIENCE)
+        .await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);
     }
@@ -122,6 +126,10 @@ fn check(network: &Network, hello: &Hello, name: Option<&str>) -> Result<Purpose
 async fn identify(network: &Network, id: u64, name: &str) -> Result<(), String> {
     // The core ignores a removed member, except for telling it so.
     if !network.options.names_members || network.handle.has_removed(id) {
+        return Ok(());
+    }
+    // One that has never had others heeds a sender only as a witness that it has forgotten them.
+    if !network.handle.has_list() {
         return Ok(());
     }
     let known = network.handle.members();

@@ -8,7 +8,7 @@ use raft::eraftpb::HardState;
 use super::{Machine, load, text};
 use crate::{
     core::{
-        Answer, CallId, Caller, Failure, Options, Request, SecondStore,
+        Answer, CallId, Caller, Failure, Halt, Options, Request, SecondStore,
         auth::Principal,
         members::{Action, Member, MemberChange, Members},
         message::{Body, Envelope, StateHash},
@@ -207,6 +207,7 @@ fn writes_are_refused_only_while_no_majority_has_room() {
 fn a_member_tells_of_one_that_only_the_others_hear() {
     let mut three = Three::new(None);
     let [leader, first, second] = three.roles();
+    three.machines[second].core.state.members.rows[first].name = "started".to_owned();
     let errors = |three: &Three| [leader, first, second].map(|at| three.machines[at].core.status().errors.len());
     three.change = Box::new(move |message| (message.from, message.to) != (id(first), id(second)));
     three.pass(Duration::from_secs(5));
@@ -224,4 +225,16 @@ fn one_of_several_members_tells_of_a_later_recovery_and_goes_on() {
     assert_eq!(core.stopped, None);
     core.handle_second_store("https://a:1", None);
     assert!(core.status().errors.is_empty());
+}
+
+#[test]
+fn a_copy_from_before_there_were_other_members_stops() {
+    let three = Three::new(None);
+    let (mut copy, ping) = (Machine::new(), three.machines[1].core.envelope(1, Body::Ping(StateHash::default())));
+    // More than the others have seen of it.
+    for _ in 0..100 {
+        copy.put("k", "v");
+    }
+    copy.core.handle_message(copy.now, ping);
+    assert_eq!(copy.core.stopped, Some(Halt::ForgottenMembers { member: 1, witness: 2 }));
 }
