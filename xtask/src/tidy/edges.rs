@@ -24,7 +24,7 @@ const EDGES: [Uses<'_>; 54] = [
     ("atomic-file", &[]),
     ("statedb", &["atomic-file"]),
     ("kvstore", &["atomic-file", "certificates"]),
-    ("kvstore-server", &["certificates"]),
+    ("kvstore-server", &["atomic-file", "certificates"]),
     ("testbed", &["ebpf-abi", "netlink"]),
     ("wire", &["model"]),
     ("tables", &["model", "statedb"]),

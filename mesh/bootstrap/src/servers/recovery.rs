@@ -60,7 +60,8 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
     let own: Vec<IpAddr> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect();
     let mut asking = JoinSet::new();
     for host in known_hosts(layout)? {
-        let (config, is_own) = (only_at(&root, &host), host.parse().is_ok_and(|ip| own.contains(&ip)));
+        let (config, is_own) =
+            (only_at(&root, &host), host == "localhost" || host.parse().is_ok_and(|ip| own.contains(&ip)));
         let own_member = own_member.clone();
         asking.spawn(timeout(ASKING, async move {
             let mut store = kvstore::member_client(&config).await.ok()?;
