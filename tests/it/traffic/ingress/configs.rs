@@ -269,6 +269,33 @@ pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
     Ok(())
 }
 
+/// Envoy keeps each backend once for each cluster that has it.
+pub(crate) fn and_their_backends_are_limited(cluster: &Cluster) -> Result<()> {
+    const CLUSTERS: usize = 100;
+    const BACKENDS: usize = 1_000;
+    let mut without_pods = service("many", &Value::Null);
+    without_pods["spec"]["ipFamilyPolicy"] = "SingleStack".into();
+    let endpoint = |number: usize| json!({"addresses": [format!("198.18.{}.{}", number / 250, number % 250 + 1)]});
+    let slice = json!({
+        "apiVersion": "discovery.k8s.io/v1", "kind": "EndpointSlice",
+        "metadata": {"namespace": "demo", "name": "many", "labels": {"kubernetes.io/service-name": "many"}},
+        "addressType": "IPv4", "endpoints": Vec::from_iter((0..BACKENDS).map(endpoint)), "ports": [{"name": "http", "port": 80}],
+    });
+    let copy = |number| json!({"name": format!("copy-{number}"), "type": "EDS", "eds_cluster_config": {"service_name": "demo/many:80"}});
+    let mut copies = config("copies", None, copy(0));
+    let more = (1..CLUSTERS).map(|number| typed("config.cluster.v3.Cluster", copy(number)));
+    copies["spec"]["resources"].as_array_mut().expect("it has resources").extend(more);
+    let _file = Objects::new(cluster, "copies", &[without_pods, slice, copies])?;
+    cluster.shows("statedb show alarms", "the clusters of demo get at most 873 backends each")?;
+    wait_until("Envoy has only those", SETTLE * 2, || {
+        let metrics = cluster.causeway("envoy metrics")?;
+        let is_size = |line: &&str| line.starts_with("envoy_cluster_membership_total") && line.contains("copy-");
+        let sizes: Vec<_> = metrics.lines().filter(is_size).filter_map(|line| line.rsplit(' ').next()).collect();
+        ensure!(sizes == ["873"; CLUSTERS], "the clusters have {sizes:?}");
+        Ok(())
+    })
+}
+
 /// Regression: the HTTP rules of one namespace made the node's Envoy grow by 460 MiB, and so did the copies of a listener.
 pub(crate) fn and_rules_of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
     let Cluster { client, near, .. } = cluster;
