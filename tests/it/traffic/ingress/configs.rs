@@ -322,7 +322,14 @@ pub(crate) fn and_rules_of_a_namespace_are_limited(cluster: &Cluster) -> Result<
     let naming =
         |at: u16| allow_at(PORT + 2 * at, &json!({"listener": {"envoyConfig": {"name": "copied"}, "name": "web"}}));
     let _policy = Policy::new(cluster, &[spec("app=client", "egress", &[0, 1, 2].map(naming))])?;
-    cluster.shows("statedb show alarms", "some rules or objects of demo serve nothing")
+    cluster.shows("statedb show alarms", "some rules or objects of demo serve nothing")?;
+    wait_until("Envoy has only the copies that fit", SETTLE * 2, || {
+        let dump: Value = serde_json::from_str(&cluster.causeway("envoy config clusters")?)?;
+        let names = dump["configs"].as_array().into_iter().flatten().filter_map(|row| row["cluster"]["name"].as_str());
+        let copies: Vec<_> = names.filter(|name| name.starts_with("policy/") && name.ends_with("ring-8")).collect();
+        ensure!(copies.len() == 2, "it has {copies:?}");
+        Ok(())
+    })
 }
 
 /// Regression: nothing said that a listener on the host's network takes the clients that this policy forbids.
