@@ -102,7 +102,7 @@ impl Inputs {
             _ => None,
         };
         self.say(&decisions.iter().filter_map(full).collect::<Vec<_>>());
-        let Some(batch) = decisions.chunks(BATCH).next() else { return Ok(()) };
+        let batch = decisions.chunks(BATCH).next().unwrap_or_default();
         let turn_key: Bytes = own::ipam_turn_key(&self.cluster).into();
         let mut compares = vec![match turn {
             Some(revision) => Compare::ModRevision(turn_key.clone(), revision),
@@ -122,6 +122,9 @@ impl Inputs {
                 RangeDecision::Full(..) => {}
             }
         }
+        if seen.first_store.is_none() && !(ops.is_empty() && seen.assigned.is_empty()) {
+            ops.push(Op::put(own::ipam_first_store_key(&self.cluster), format!("{:x}", seen.cluster_id), None));
+        }
         if ops.is_empty() {
             return Ok(());
         }
@@ -139,6 +142,7 @@ impl Inputs {
         let listed = list(&*self.store, own::ipam_prefix(&self.cluster), 0).await?;
         let (requests, nodes) = (own::ipam_requests_prefix(&self.cluster), own::ipam_nodes_prefix(&self.cluster));
         let turn_key = own::ipam_turn_key(&self.cluster);
+        let first_store_key = own::ipam_first_store_key(&self.cluster);
         let (cluster_id, revision) = (listed.header.cluster_id, listed.header.revision);
         let mut seen = RangeState { cluster_id, revision, ..RangeState::default() };
         let mut turn = None;
@@ -147,6 +151,8 @@ impl Inputs {
             let name = |prefix: &str| key.strip_prefix(prefix).and_then(|name| NodeName::try_new(name).ok());
             if key == turn_key {
                 turn = Some(kv.mod_revision);
+            } else if key == first_store_key {
+                seen.first_store = str::from_utf8(&kv.value).ok().and_then(|id| u64::from_str_radix(id, 16).ok());
             } else if let Some(node) = name(&requests) {
                 seen.requests.insert(node, own::decode_demand(&kv.value));
             } else if let Some(node) = name(&nodes) {

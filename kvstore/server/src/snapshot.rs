@@ -9,13 +9,19 @@ use std::{
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
+    time::Instant,
 };
 
 use crate::{
-    core::{span::Span, state::State},
+    core::{
+        auth::Principal,
+        span::Span,
+        state::{State, Write},
+    },
     disk::{DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
     driver::save,
     identity::identity,
+    pb::etcdserverpb::PutRequest,
 };
 use source::{Checksum, Source};
 
@@ -107,12 +113,17 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     Ok(Summary { revision: state.store.revision(), cluster_id: Some(state.cluster), ..found })
 }
 
-/// Creates the data directory of a new cluster without any key, for one that has lost all its data.
+/// Creates the data directory of a new cluster with only this key, for one that has lost all its data.
 ///
 /// # Errors
 /// When the data directory is in use, or the disk fails.
-pub fn restore_empty(to: &Restore) -> Result<(), SnapshotError> {
-    create_member(&mut State::new(0, 0), to)
+pub fn restore_empty(to: &Restore, key: &str, value: &str) -> Result<(), SnapshotError> {
+    let mut state = State::new(0, 0);
+    let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
+    state
+        .apply(Instant::now(), FIRST.1, &Principal::Store, &Write::Put(put))
+        .map_err(|failure| SnapshotError::Contents { path: to.data_dir.clone(), source: Box::new(failure) })?;
+    create_member(&mut state, to)
 }
 
 fn create_member(state: &mut State, to: &Restore) -> Result<(), SnapshotError> {

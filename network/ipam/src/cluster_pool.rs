@@ -79,13 +79,21 @@ impl ClusterPool {
         &self.ranges
     }
 
-    /// The first share that shares no address with any of `taken`; `None` when all are.
-    pub fn free<'a>(&self, taken: impl Iterator<Item = &'a Prefix>) -> Option<Prefix> {
+    /// The first share from `start` on that shares no address with any of `taken`; `None` when all are.
+    pub(crate) fn free<'a>(&self, start: Start, taken: impl Iterator<Item = &'a Prefix>) -> Option<Prefix> {
         let (exact, odd): (Vec<Prefix>, Vec<Prefix>) = taken.partition(|prefix| prefix.bits() == self.bits);
         let exact: HashSet<Prefix> = exact.into_iter().collect();
         let is_free = |share: &Prefix| !exact.contains(share) && !odd.iter().any(|other| overlap(*other, *share));
-        self.ranges.iter().flat_map(|range| shares(*range, self.bits)).find(is_free)
+        self.ranges.iter().flat_map(|range| shares(*range, self.bits, start)).find(is_free)
     }
+}
+
+/// Where in each range of a pool the search for a free share begins. It wraps around.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum Start {
+    First,
+    /// At a place in the third quarter that follows from the number.
+    Far(u64),
 }
 
 /// Whether they have an address in common.
@@ -93,7 +101,7 @@ pub(crate) fn overlap(one: Prefix, other: Prefix) -> bool {
     one.covers(other) || other.covers(one)
 }
 
-fn shares(range: Prefix, bits: u8) -> impl Iterator<Item = Prefix> {
+fn shares(range: Prefix, bits: u8, start: Start) -> impl Iterator<Item = Prefix> {
     let (first, width): (u128, u8) = match range.addr() {
         IpAddr::V4(ip) => (u128::from(ip.to_bits()), 32),
         IpAddr::V6(ip) => (ip.to_bits(), 128),
@@ -107,7 +115,11 @@ fn shares(range: Prefix, bits: u8) -> impl Iterator<Item = Prefix> {
         };
         Prefix::try_new(addr, bits).ok()
     };
-    (0..count).map_while(at)
+    let begin = match start {
+        Start::First => 0,
+        Start::Far(number) => count / 2 + u128::from(number) % (count / 4).max(1),
+    };
+    (begin..count).chain(0..begin).map_while(at)
 }
 
 #[cfg(test)]
@@ -124,15 +136,15 @@ mod tests {
             ClusterPool::try_new(vec![prefix("10.0.0.0/22"), prefix("10.9.0.0/24")], 24, IpFamily::Ipv4).unwrap();
         let mut taken = vec![prefix("10.0.2.0/25")];
         let mut got = Vec::new();
-        while let Some(share) = pool.free(taken.iter()) {
+        while let Some(share) = pool.free(Start::First, taken.iter()) {
             taken.push(share);
             got.push(share.to_string());
         }
         assert_eq!(got, ["10.0.0.0/24", "10.0.1.0/24", "10.0.3.0/24", "10.9.0.0/24"]);
         let pool = ClusterPool::try_new(vec![prefix("fd00::/104")], 112, IpFamily::Ipv6).unwrap();
-        assert_eq!(pool.free([prefix("fd00::/112")].iter()), Some(prefix("fd00::1:0/112")));
+        assert_eq!(pool.free(Start::First, [prefix("fd00::/112")].iter()), Some(prefix("fd00::1:0/112")));
         let wider = [prefix("fd00::/64")];
-        assert_eq!(pool.free(wider.iter()), None);
+        assert_eq!(pool.free(Start::First, wider.iter()), None);
     }
 
     #[test]

@@ -3,6 +3,9 @@
 //! A range of a pool is given to a node that asks for more addresses of it than its ranges have. It comes back only with
 //! proof: its node has neither asked, nor published itself, nor an address in the range, for as long as keys outlive their
 //! writer, in one and the same store.
+//!
+//! A restored store lacks the ranges that were given out after its snapshot, and their nodes may be slow to find it. Those are the
+//! next ones in order, so it gives out others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -11,7 +14,7 @@ use std::time::{Duration, Instant};
 
 use model::{DEFAULT_POOL, IpFamily, NodeName, PodRange, Prefix, RangeDemand};
 
-use crate::cluster_pool::overlap;
+use crate::cluster_pool::{Start, overlap};
 use crate::{ClusterPool, Pool};
 
 /// What the allocator decides by. Each part must be complete.
@@ -21,6 +24,8 @@ pub struct RangeState {
     pub cluster_id: u64,
     /// And the store's revision.
     pub revision: i64,
+    /// The ID of the store in which the first range was given out, if that is known.
+    pub first_store: Option<u64>,
     /// Nodes that ask, for as long as they live.
     pub requests: BTreeMap<NodeName, RangeDemand>,
     /// What was handed out.
@@ -74,6 +79,7 @@ pub struct RangeAllocator {
     /// Since when nothing was seen of a node that has ranges.
     silent: BTreeMap<NodeName, Instant>,
     store: (u64, i64),
+    start: Start,
 }
 
 // === impl RangeAllocator ===
@@ -81,7 +87,7 @@ pub struct RangeAllocator {
 impl RangeAllocator {
     /// Without pools.
     pub fn new(key_ttl: Duration) -> Self {
-        Self { pools: BTreeMap::new(), key_ttl, silent: BTreeMap::new(), store: (0, 0) }
+        Self { pools: BTreeMap::new(), key_ttl, silent: BTreeMap::new(), store: (0, 0), start: Start::First }
     }
 
     /// The pools by name, each with one of a family. Ranges that were handed out of others stay where they are.
@@ -96,6 +102,8 @@ impl RangeAllocator {
             self.silent.clear();
         }
         self.store = (seen.cluster_id, seen.revision);
+        let is_restored = seen.first_store.is_some_and(|first| first != seen.cluster_id);
+        self.start = if is_restored { Start::Far(seen.cluster_id) } else { Start::First };
         let mut decisions = self.reclaim(now, seen);
         let assigned = seen.assigned.values().flatten().map(|range| range.cidr);
         let mut taken: Vec<Prefix> = assigned.chain(seen.published.values().flatten().copied()).collect();
@@ -141,7 +149,7 @@ impl RangeAllocator {
         let ours = |range: &&PodRange| range.pool == *pool && range.cidr.family() == family;
         let mut has: u128 = ranges.iter().filter(ours).map(|range| Pool::new(range.cidr).capacity()).sum();
         while has < u128::from(wanted) {
-            let Some(cidr) = source.free(taken.iter()) else { return false };
+            let Some(cidr) = source.free(self.start, taken.iter()) else { return false };
             has += Pool::new(cidr).capacity();
             taken.push(cidr);
             ranges.push(PodRange { pool: Arc::clone(pool), cidr });
@@ -296,6 +304,16 @@ mod tests {
         assert_eq!(bench.turn(), "", "another store proves nothing");
         bench.now += KEY_TTL;
         assert_eq!(bench.turn(), "a lost");
+    }
+
+    #[test]
+    fn a_restored_store_gives_out_the_next_ranges_last() {
+        let mut bench = Bench::new();
+        (bench.seen.first_store, bench.seen.cluster_id) = (Some(1), 2);
+        bench.ask("a");
+        assert_eq!(bench.turn(), "a: 10.0.1.0/24 fd00::82:0/112");
+        bench.ask("b");
+        assert_eq!(bench.turn(), "b: 10.0.0.0/24 fd00::83:0/112");
     }
 
     /// A store that was wiped has forgotten who has what; nodes publish it again, and ask.

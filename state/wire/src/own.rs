@@ -56,6 +56,11 @@ pub fn ipam_prefix(cluster: &ClusterName) -> String {
     format!("{}ipam/", prefix(cluster))
 }
 
+/// The ID of the store in which the first range was given out, in hexadecimal. Another ID tells of a restore.
+pub fn ipam_first_store_key(cluster: &ClusterName) -> String {
+    format!("{}first-store", ipam_prefix(cluster))
+}
+
 /// Nodes that request CIDRs. Each key is leased while its node is alive.
 pub fn ipam_requests_prefix(cluster: &ClusterName) -> String {
     format!("{}requests/", ipam_prefix(cluster))

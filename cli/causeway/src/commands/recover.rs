@@ -12,12 +12,13 @@ use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError};
+use model::ClusterName;
 
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
-/// The revision of a store without keys.
-const EMPTY_REVISION: i64 = 1;
+/// The revision at which a store begins after `--empty`.
+const EMPTY_REVISION: i64 = 2;
 /// Time in which members that can elect a leader have done so.
 const ELECTION: Duration = Duration::from_secs(4);
 
@@ -60,6 +61,7 @@ pub(super) struct Recovery {
     /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
     former_members: FormerMembers,
+    first_store_key: String,
     replaces_working_store: bool,
 }
 
@@ -121,6 +123,7 @@ impl Recovery {
             "this host has no store: run the command on a server, or put a server's /etc/causeway here"
         );
         bootstrap::check_set_up(layout, options)?;
+        let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
         let data = super::downgrade::data_dir(layout)?;
         let saved = match &source {
             Source::OwnData => {
@@ -133,7 +136,7 @@ impl Recovery {
             }
             Source::Snapshot(file) => {
                 let revision = snapshot::summary(file)?.revision;
-                check_origin(file, layout)?;
+                check_origin(file, &cluster)?;
                 Some(revision)
             }
             Source::Nothing => Some(EMPTY_REVISION),
@@ -173,7 +176,8 @@ impl Recovery {
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
         let former_members = FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
-        Ok(Self { data, source, cluster_ids, former_members, replaces_working_store })
+        let first_store_key = wire::own::ipam_first_store_key(&cluster);
+        Ok(Self { data, source, cluster_ids, former_members, first_store_key, replaces_working_store })
     }
 
     /// Leaves the store stopped, unless it fails.
@@ -183,7 +187,8 @@ impl Recovery {
             let done = match &self.source {
                 Source::OwnData => Ok(kvstore_server::force_new_cluster(&self.data, &self.cluster_ids)?),
                 Source::Snapshot(file) => self.replace_data(|to| snapshot::restore(file, to).map(drop)),
-                Source::Nothing => self.replace_data(snapshot::restore_empty),
+                // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
+                Source::Nothing => self.replace_data(|to| snapshot::restore_empty(to, &self.first_store_key, "0")),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             if done.is_err() && kvstore_server::has_member(&self.data)? {
@@ -230,11 +235,10 @@ fn would_go_on(members: &[Answering]) -> Option<&str> {
 }
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.
-fn check_origin(file: &Path, layout: &Layout) -> Result<()> {
-    let own = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
+fn check_origin(file: &Path, own: &ClusterName) -> Result<()> {
     let keys = snapshot::keys(file, wire::own::ROOT)?;
     let clusters: BTreeSet<_> = keys.iter().filter_map(|key| wire::own::cluster_of_node_key(key)).collect();
-    match clusters.first().filter(|_| !clusters.contains(&own)) {
+    match clusters.first().filter(|_| !clusters.contains(own)) {
         Some(other) => {
             bail!("nothing is changed: {} is a snapshot of cluster {other}, and this is {own}", file.display())
         }
