@@ -11,7 +11,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, bail};
-use kvstore::{Backend, Etcd, EtcdConfig};
+use kvstore::{Backend, Cause, Etcd, EtcdConfig, Range};
 use model::NodeName;
 use netlink::Netlink;
 
@@ -84,7 +84,7 @@ pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool>
     let config = kvstore::load_config(&layout.store_client())?;
     let [endpoint] = &config.endpoints[..] else { return Ok(false) };
     let (old, new) = (format!("//{}:", host_of(endpoint)), format!("//{}:", first_host.host));
-    let moved = EtcdConfig { endpoints: vec![endpoint.replace(&old, &new)], ..config.clone() };
+    let moved = only_at_host(&config, first_host);
     if old == new {
         return Ok(false);
     }
@@ -93,6 +93,20 @@ pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool>
         return Ok(false);
     }
     replace(&layout.store_client(), &old, &new).map(|()| true)
+}
+
+/// Whether the store on `server` has no user for this host, as after a restore from before it joined.
+pub(crate) async fn is_unknown_at(layout: &Layout, server: &Address) -> Result<bool> {
+    let store = Etcd::connect(&only_at_host(&kvstore::load_config(&layout.store_client())?, server), false)?;
+    let read = tokio::time::timeout(TIMEOUT, store.range(Range::key(wire::heartbeat::KEY))).await;
+    Ok(matches!(read, Ok(Err(kvstore::Error { cause: Cause::PermissionDenied(_) | Cause::Unauthenticated(_), .. }))))
+}
+
+/// It has no file of members, or it would replace the list that this host's other clients use.
+fn only_at_host(config: &EtcdConfig, server: &Address) -> EtcdConfig {
+    let at_server = |url: &String| url.replace(&format!("//{}:", host_of(url)), &format!("//{}:", server.host));
+    let endpoints = config.endpoints.iter().take(1).map(at_server).collect();
+    EtcdConfig { endpoints, auto_sync_interval: None, members_file: None, ..config.clone() }
 }
 
 /// `None` if the store does not answer.

@@ -100,12 +100,7 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
     let unusable = |error: anyhow::Error| JoinError::Unusable(error);
     check_no_other_cluster(layout, token).map_err(unusable)?;
     let (key, certificate_request) = authority::request().map_err(|error| unusable(error.into()))?;
-    let (stream, local) = connect(address, token).await?;
-    let request =
-        Request { secret: token.secret.text().to_owned(), node_name: host.node.to_string(), certificate_request };
-    let mut headers = vec![(NODE_ADDRESS, host.address.map_or(local, IpAddr::V4).to_string())];
-    headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
-    let answer: Answer = ask(address, stream, PATH, &request, &headers).await?;
+    let (answer, local) = ask_for_admission(address, token, host, certificate_request).await?;
     let own = answer.check(&token.pin).map_err(unusable)?;
     check_ipsec_key(layout, &answer).map_err(unusable)?;
     let staged = Staged::new(layout, &answer, &key).map_err(unusable)?;
@@ -114,6 +109,34 @@ pub async fn join(layout: &Layout, address: &Address, token: &Token, host: &Newc
     let overrides = Overrides { address, pool: None, features: answer.features };
     staged.install(|| write_membership(layout, &own, &answer, overrides)).map_err(unusable)?;
     Ok(own)
+}
+
+/// Has a host that has joined admitted again, if the store does not know it. It keeps its certificates. Returns whether that was needed.
+///
+/// # Errors
+///
+/// [`JoinError`]; nothing is written.
+pub async fn join_again(layout: &Layout, address: &Address, token: &Token, host: &Newcomer) -> Result<bool, JoinError> {
+    if !crate::address_change::is_unknown_at(layout, address).await.map_err(JoinError::Unusable)? {
+        return Ok(false);
+    }
+    let (_, certificate_request) = authority::request().map_err(|error| JoinError::Unusable(error.into()))?;
+    ask_for_admission(address, token, host, certificate_request).await.map(|_| true)
+}
+
+/// Also returns this host's address on the way to the server.
+async fn ask_for_admission(
+    address: &Address,
+    token: &Token,
+    host: &Newcomer,
+    certificate_request: String,
+) -> Result<(Answer, IpAddr), JoinError> {
+    let (stream, local) = connect(address, token).await?;
+    let request =
+        Request { secret: token.secret.text().to_owned(), node_name: host.node.to_string(), certificate_request };
+    let mut headers = vec![(NODE_ADDRESS, host.address.map_or(local, IpAddr::V4).to_string())];
+    headers.extend(host.take_over.then(|| (TAKE_OVER, "true".to_owned())));
+    Ok((ask(address, stream, PATH, &request, &headers).await?, local))
 }
 
 /// The secret of IPsec is the administrator's to hand out.

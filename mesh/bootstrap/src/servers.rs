@@ -277,12 +277,7 @@ impl ServerKit {
 /// Returns `NAME=URL` of all members. A learner that an earlier attempt has added at this URL is taken over.
 async fn add_learner(root: &EtcdConfig, node: &NodeName, url: &str) -> Result<Vec<String>> {
     let mut store = kvstore::etcd_client(root).await?;
-    let mut list = store.member_list().await;
-    if list.is_err() {
-        // The client may have chosen a server that is lost.
-        list = store.member_list().await;
-    }
-    let list = list.context("list the members of the store")?;
+    let list = store.member_list().await.context("list the members of the store")?;
     let is_here = |member: &&etcd_client::Member| member.peer_urls().iter().any(|known| known == url);
     if let Some(old) =
         list.members().iter().find(|it| it.name() == node.as_str() || (is_here(it) && !it.name().is_empty()))

@@ -121,21 +121,19 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
                 member.own.name
             );
             eprintln!("this host belongs to cluster {} already", member.own.name);
-            if !member.is_first && !layout.has_own_etcd() && bootstrap::follow_store(layout, &args.first_host).await? {
+            let is_plain = !member.is_first && !layout.has_own_etcd();
+            if is_plain
+                && bootstrap::join_again(layout, &args.first_host, &args.token, &newcomer(args, layout)?).await?
+            {
+                eprintln!("its store is from before this host joined, and has admitted it again");
+            }
+            if is_plain && bootstrap::follow_store(layout, &args.first_host).await? {
                 eprintln!("its store has moved: {} has the new address", layout.store_client().display());
                 tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))?;
             }
             member.own
         }
-        None => {
-            let agent = bootstrap::options_of(layout, "agent")?;
-            let host = Newcomer {
-                node: host::node_name(layout)?,
-                address: args.address.or_else(|| agent.get("ipv4-node")?.parse().ok()),
-                take_over: agent.get("take-over").is_some_and(|value| value == "true"),
-            };
-            bootstrap::join(layout, &args.first_host, &args.token, &host).await?
-        }
+        None => bootstrap::join(layout, &args.first_host, &args.token, &newcomer(args, layout)?).await?,
     };
     let started = tokio::task::block_in_place(|| bootstrap::enable(&OTHER_HOSTS))?;
     let is_ready = match started {
@@ -150,4 +148,13 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
         eprintln!("if other hosts have files in {}, copy them here", layout.config.join("manifests").display());
     }
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+fn newcomer(args: &Args, layout: &Layout) -> Result<Newcomer> {
+    let agent = bootstrap::options_of(layout, "agent")?;
+    Ok(Newcomer {
+        node: host::node_name(layout)?,
+        address: args.address.or_else(|| agent.get("ipv4-node")?.parse().ok()),
+        take_over: agent.get("take-over").is_some_and(|value| value == "true"),
+    })
 }
