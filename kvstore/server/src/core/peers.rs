@@ -103,7 +103,8 @@ impl Core {
 
     /// At a member's address runs a cluster that has taken the place of this one. Going on would make two histories.
     pub(crate) fn handle_replacement(&mut self, at: u64, cluster: u64) {
-        if self.state.members.get(at).is_some() {
+        // One that has never had others is itself the member that was recovered elsewhere.
+        if self.state.members.get(at).is_some() || at == self.state.member {
             self.stopped.get_or_insert(Halt::Replaced { at, cluster });
         }
     }
