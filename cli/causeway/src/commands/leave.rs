@@ -59,7 +59,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         true => bootstrap::count_members(&layout).await,
         false => Ok(bootstrap::MemberCount::default()),
     };
-    let has_other_servers = counted.as_ref().is_ok_and(|members| members.others > 0);
+    let others = counted.as_ref().map_or(0, |members| members.others);
+    let has_other_servers = others > 0;
     if !args.force {
         counted.context(
             "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
@@ -105,6 +106,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         eprintln!(
             "warning: the member is not removed: {error:#}; run `causeway kvstore member remove {node}` on another server"
         );
+    }
+    if others == 2 {
+        eprintln!("warning: two servers are left, and the store stops if either fails: add a third");
     }
     if member.is_first {
         tokio::task::block_in_place(|| {
