@@ -85,6 +85,9 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
     says(hosts.host("a4")?, "causeway status | grep ^KVStore || true", |line| {
         line.contains("has-quorum=true: https://") && !line.contains("192.168.50.31")
     })?;
+    // Regression: this replaced its list of members by one that only a client of a2 could use.
+    hosts.host("a4")?.run("$(sed s/192.168.50.31/192.168.50.32/ /mnt/join); sleep 1")?;
+    hosts.host("a4")?.run("head -1 /var/lib/causeway/store-members | grep 192.168.50.31")?;
     // Its files name only the lost server.
     hosts.host("a4")?.run("systemctl restart causeway-agent")?;
     says(hosts.host("a4")?, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))
@@ -113,7 +116,7 @@ fn a_server_leaves_and_returns(hosts: &Hosts) -> Result<()> {
     let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
     let refusal = a1.fails("causeway token --revoke a3")?;
     ensure!(refusal.contains("a3 is a server, and has the key of root"), "{refusal}");
-    a3.run("causeway leave")?;
+    says(a3, "causeway leave", |said| said.contains("two servers are left"))?;
     has_voters(a1, &["a1", "a2"])?;
     let token = a1.run("causeway token --server")?;
     a3.run(&format!("causeway join --server 192.168.50.31 {token}"))?;

@@ -232,9 +232,10 @@ fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
 
 #[test]
 fn an_only_server_comes_back_on_another_machine() {
-    on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a4", 34), ("b1", 35)]))
+    on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
         .stage("an older copy", an_older_copy_undoes_no_revocation)
+        .stage("a later host", a_host_that_joined_after_the_backup_keeps_its_pods)
         .stage("no snapshot", the_store_begins_empty)
         .run();
 }
@@ -250,6 +251,7 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
         "cd /mnt; tar -C / -cf causeway-etc.tar etc/causeway
          causeway token --revoke a2; causeway token --renew >token; causeway kvstore snapshot save causeway.snapshot",
     )?;
+    hosts.host("a3")?.run(&format!("causeway join 192.168.50.31 $(cat /mnt/token)\n{}", add_pod("late")))?;
     a1.lose()?;
     b1.run(&format!("cd /mnt; {{ {} }} >log", way_back.replace("NEW", "192.168.50.35")))?;
     says(b1, "cat /etc/causeway/pki/hosts", |known| known.contains("a2 revoked"))?;
@@ -258,6 +260,15 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
     a1.run("ip link set eth0 up; systemctl start causeway-store")?;
     hosts.host("a4")?.run("$(cat /mnt/join); grep -q 192.168.50.35 /etc/causeway/store-client.yaml")?;
     a1.lose()
+}
+
+/// Regression: the store refused it, and had given its range to the new server.
+fn a_host_that_joined_after_the_backup_keeps_its_pods(hosts: &Hosts) -> Result<()> {
+    hosts.host("a3")?.run("$(cat /mnt/join)")?;
+    says(hosts.host("a4")?, "ip netns exec web ping -c1 -W1 10.3.3.2 || true", |ping| ping.contains("1 received"))?;
+    says(hosts.host("b1")?, "causeway node list", |nodes| {
+        nodes.lines().any(|it| it.contains("/a3") && it.contains("10.3.3.0/24"))
+    })
 }
 
 /// Regression: after `token --server`, neither `up` nor `recover` began without data.
@@ -269,5 +280,6 @@ fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
     refuses(b1, "causeway recover", "--empty")?;
     b1.run("causeway recover --empty")?;
     says(b1, "causeway node list", |nodes| nodes.contains("/a4"))?;
+    b1.run("causeway kvstore get causeway/v1/alpha/ipam/first-store | grep ' 0$'")?;
     says(hosts.host("a4")?, &format!("{} || true", add_pod("afresh")), |added| added.contains("10.3.1."))
 }
