@@ -9,7 +9,6 @@ use std::{
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
-    time::Instant,
 };
 
 use crate::{
@@ -121,7 +120,7 @@ pub fn restore_empty(to: &Restore, key: &str, value: &str) -> Result<(), Snapsho
     let mut state = State::new(0, 0);
     let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
     state
-        .apply(Instant::now(), FIRST.1, &Principal::Store, &Write::Put(put))
+        .apply(runtime::now(), FIRST.1, &Principal::Store, &Write::Put(put))
         .map_err(|failure| SnapshotError::Contents { path: to.data_dir.clone(), source: Box::new(failure) })?;
     create_member(&mut state, to)
 }
