@@ -195,8 +195,7 @@ fn envoy_serves_ingresses_and_configurations() {
         .step("calls for authorisation", ingress::configs::ask_for_authorisation_as_their_client)
         .step("calls by gRPC", ingress::configs::call_by_grpc_as_their_client)
         .step("limits", ingress::configs::of_a_namespace_are_limited)
-        // --long: 87,000 backends take a debug build too long beside other tests.
-        .long_step("limits of backends", |cluster| ingress::configs::and_their_backends_are_limited(cluster))
+        .step_mut("limits of backends", ingress::configs::and_their_backends_are_limited)
         .step("limits of rules", ingress::configs::and_rules_of_a_namespace_are_limited)
         .step("limits of TLS in rules", ingress::tls::that_rules_begin_is_limited)
         .step("the host's network", ingress::configs::on_the_hosts_network_warn_of_the_policy_that_they_pass)

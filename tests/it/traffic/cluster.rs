@@ -256,6 +256,15 @@ impl Cluster {
         self.mesh.restart(|parts| parts.agents.get_mut(node))
     }
 
+    /// Returns when the agent is ready.
+    pub(super) fn restart_first_agent_as(&mut self, words: Vec<String>) -> Result<()> {
+        self.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
+        self.mesh.restart_agent_as("east-1", words)?;
+        let node = self.mesh.node("east-1")?.clone();
+        self.mesh.wait_ready(&node)?;
+        ["ipcache", "frontends"].into_iter().try_for_each(|table| node.wait_for_kernel(table))
+    }
+
     /// Those of the first node.
     pub(super) fn metrics(&self) -> Result<Metrics> {
         Metrics::of_agent(self.mesh.node("east-1")?)

@@ -97,9 +97,5 @@ pub(super) fn restart(cluster: &mut Cluster, defaults: &str) -> Result<()> {
 
 fn restart_as(cluster: &mut Cluster, mut words: Vec<String>, defaults: &str) -> Result<()> {
     words.push(format!("--defaults-of={defaults}"));
-    cluster.mesh.agents.get_mut("east-1").context("the node has an agent")?.stop()?;
-    cluster.mesh.restart_agent_as("east-1", words)?;
-    let node = cluster.mesh.node("east-1")?.clone();
-    cluster.mesh.wait_ready(&node)?;
-    ["ipcache", "frontends"].into_iter().try_for_each(|table| node.wait_for_kernel(table))
+    cluster.restart_first_agent_as(words)
 }

@@ -270,8 +270,17 @@ pub(crate) fn of_a_namespace_are_limited(cluster: &Cluster) -> Result<()> {
 }
 
 /// Envoy keeps each backend once for each cluster that has it.
-pub(crate) fn and_their_backends_are_limited(cluster: &Cluster) -> Result<()> {
-    const CLUSTERS: usize = 100;
+pub(crate) fn and_their_backends_are_limited(cluster: &mut Cluster) -> Result<()> {
+    let usual = cluster.mesh.agents["east-1"].command_line().to_vec();
+    // The default has room for 87,000 backends, which take a debug build most of a minute.
+    let with_less_room = [&usual[..], &["--envoy-namespace-limit=4".to_owned()]].concat();
+    cluster.restart_first_agent_as(with_less_room)?;
+    clusters_share_the_room_for_backends(cluster)?;
+    cluster.restart_first_agent_as(usual)
+}
+
+fn clusters_share_the_room_for_backends(cluster: &Cluster) -> Result<()> {
+    const CLUSTERS: usize = 4;
     const BACKENDS: usize = 1_000;
     let mut without_pods = service("many", &Value::Null);
     without_pods["spec"]["ipFamilyPolicy"] = "SingleStack".into();
@@ -286,12 +295,12 @@ pub(crate) fn and_their_backends_are_limited(cluster: &Cluster) -> Result<()> {
     let more = (1..CLUSTERS).map(|number| typed("config.cluster.v3.Cluster", copy(number)));
     copies["spec"]["resources"].as_array_mut().expect("it has resources").extend(more);
     let _file = Objects::new(cluster, "copies", &[without_pods, slice, copies])?;
-    cluster.shows("statedb show alarms", "the clusters of demo get at most 873 backends each")?;
+    cluster.shows("statedb show alarms", "the clusters of demo get at most 682 backends each")?;
     wait_until("Envoy has only those", SETTLE * 2, || {
         let metrics = cluster.causeway("envoy metrics")?;
         let is_size = |line: &&str| line.starts_with("envoy_cluster_membership_total") && line.contains("copy-");
         let sizes: Vec<_> = metrics.lines().filter(is_size).filter_map(|line| line.rsplit(' ').next()).collect();
-        ensure!(sizes == ["873"; CLUSTERS], "the clusters have {sizes:?}");
+        ensure!(sizes == ["682"; CLUSTERS], "the clusters have {sizes:?}");
         Ok(())
     })
 }
