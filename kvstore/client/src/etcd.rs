@@ -17,6 +17,7 @@ mod members;
 mod services;
 mod stream;
 mod watch;
+mod witness;
 
 use std::{
     sync::{
@@ -36,6 +37,7 @@ pub use dial::dial;
 pub use handshake::fault as handshake_fault;
 pub use member_states::{MemberState, Progress, member_states};
 pub use members::known_endpoints;
+pub use witness::{Statement, Witness};
 
 use self::{
     connector::Connector,

@@ -44,6 +44,7 @@ mod store;
 mod transfers;
 mod warnings;
 mod watch;
+mod witness;
 
 #[cfg(test)]
 mod tests;
@@ -77,6 +78,7 @@ pub(crate) use store::VersionPlace;
 pub(crate) use transfers::Transfer;
 pub(crate) use warnings::SecondStore;
 pub(crate) use watch::{Outgoing, StreamId};
+pub(crate) use witness::Statement;
 
 /// Elections without a leader after which streams that need one are ended, as in etcd.
 const CUT_OFF_AFTER: u32 = 3;

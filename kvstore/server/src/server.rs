@@ -169,7 +169,8 @@ impl Server {
             is_learner: false,
         };
         let tasks = Tasks::default();
-        let shared = SharedState::with_metrics(member, config.max_request_bytes, metrics, tasks.clone());
+        let mut shared = SharedState::with_metrics(member, config.max_request_bytes, metrics, tasks.clone());
+        shared.data_dir = Some(config.data_dir.clone());
         let shared =
             Arc::new(shared.with_auth(tokens, Passwords::new(config.bcrypt_cost)).with_clients(config.clients.clone()));
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());

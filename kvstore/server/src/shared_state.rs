@@ -1,9 +1,12 @@
 //! State that the driver and all connections share: status flags, metrics, limits, tokens. Reading it takes no lock on
 //! the core.
 
-use std::sync::{
-    Arc,
-    atomic::{AtomicBool, AtomicU64, Ordering},
+use std::{
+    path::PathBuf,
+    sync::{
+        Arc,
+        atomic::{AtomicBool, AtomicU64, Ordering},
+    },
 };
 
 use runtime::Tasks;
@@ -25,6 +28,8 @@ pub(crate) struct SharedState {
     learner: AtomicBool,
     pub(crate) max_request_bytes: usize,
     pub(crate) member: Member,
+    /// `None` with simulated files.
+    pub(crate) data_dir: Option<PathBuf>,
     pub(crate) metrics: Metrics,
     pub(crate) admission: Admission,
     pub(crate) request_memory: Arc<RequestMemory>,
@@ -51,6 +56,7 @@ impl SharedState {
             learner: AtomicBool::new(false),
             max_request_bytes,
             member,
+            data_dir: None,
             admission: Admission::new(metrics.connections.clone()),
             request_memory: RequestMemory::new(max_request_bytes, metrics.connections.clone()),
             clients: ClientOptions::default(),

@@ -240,7 +240,7 @@ impl Core {
     }
 
     /// The first addition of a member makes the list, and may be in the part of the log that is not applied yet.
-    fn has_always_been_alone(&self) -> bool {
+    pub(super) fn has_always_been_alone(&self) -> bool {
         !self.state.members.has_list() && self.state.applied == self.consensus.last_index()
     }
 

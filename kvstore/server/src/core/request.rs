@@ -6,7 +6,7 @@ use bytes::Bytes;
 use prost::Message;
 
 use super::{
-    CallId, Core, Failure, Job,
+    CallId, Core, Failure, Job, Statement,
     auth::{Access, AuthRead, AuthWrite, Caller, Principal, Privilege, Proof},
     entry::Kind,
     hash::HashJob,
@@ -54,6 +54,8 @@ pub(crate) enum Request {
     },
     ChangeMembers(Box<MemberChange>),
     MoveLeader(u64),
+    /// Hears another member's statement, if there is one, and returns this one's.
+    Exchange(Box<Statement>),
     /// Returns once this member can decide whether the caller may watch these keys.
     BeforeWatch(Box<pb::WatchCreateRequest>),
 }
@@ -231,6 +233,14 @@ impl Core {
             Request::MoveLeader(to) => {
                 self.check_privilege(&caller, Privilege::Root)?;
                 self.move_leader(now, call, to)
+            }
+            Request::Exchange(statement) => {
+                self.check_privilege(&caller, Privilege::Root)?;
+                if let Some(witness) = &statement.witness {
+                    self.hear(witness);
+                }
+                let own = self.statement(now);
+                self.respond(call, &own)
             }
             Request::BeforeWatch(create) => {
                 if self.may_lag(&caller) && self.state.auth.permit_watch(&caller, &watch::span(&create)).is_err() {

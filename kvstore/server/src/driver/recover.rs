@@ -130,13 +130,16 @@ pub(crate) fn recover(
 }
 
 /// Removes all other members from the data of a member that does not run. It does not ask them. It also takes the place of the
-/// clusters in `replaced`, such as one that an earlier recovery has made elsewhere.
+/// clusters in `replaced`, such as one that an earlier recovery has made elsewhere, or the original of which this is a copy.
 ///
 /// # Errors
 /// When the directory is locked or damaged, or has no member.
 pub fn force_new_cluster(data_dir: &Path, replaced: &[u64]) -> Result<(), RecoverError> {
     let (dir, mut stored) = open_stopped(data_dir)?;
-    if stored.state.members.has_list() { stand_alone(&dir, &mut stored, replaced, &|_| Ok(())) } else { Ok(()) }
+    if !stored.state.members.has_list() && replaced.is_empty() {
+        return Ok(());
+    }
+    stand_alone(&dir, &mut stored, replaced, &|_| Ok(()))
 }
 
 /// Reads the data of a member that does not run.
@@ -256,9 +259,12 @@ fn stand_alone(
     check(state)?;
     let removed = state.members.rows.iter().filter(|member| member.id != state.member).count();
     let is_new = |id: &u64| *id != state.cluster && !state.former_clusters.contains(id);
+    let replaces_itself = replaced.contains(&state.cluster);
     let replaced: BTreeSet<u64> = replaced.iter().copied().filter(is_new).collect();
-    if removed > 0 || !replaced.is_empty() {
-        state.members.keep_only(state.member);
+    if removed > 0 || replaces_itself || !replaced.is_empty() {
+        if state.members.has_list() {
+            state.members.keep_only(state.member);
+        }
         state.former_clusters.extend(replaced);
         state.former_clusters.push(std::mem::replace(&mut state.cluster, random_id()));
     }

@@ -1,16 +1,22 @@
-//! The Cluster service: turns its requests into changes of members.
+//! The Cluster service: turns its requests into changes of members. Beside it, the exchange of statements between stores.
 
 use bytes::Bytes;
+use prost::Message;
 use tonic::Status;
 
-use super::grpc_encoding::{decode, status};
+use super::{
+    ClientContext,
+    client_context::ask_and_audit,
+    grpc_encoding::{decode, status},
+};
 use crate::{
     config::peer_address,
     core::{
-        Failure, Request as Ask,
+        Caller, Failure, Request as Ask, Statement,
         members::{Action, Member, MemberChange},
     },
     pb::etcdserverpb as pb,
+    transport::FormerMembers,
 };
 
 /// More than any machine has addresses, and few enough for the greeting of a connection.
@@ -36,6 +42,18 @@ pub(super) fn change(action: Action, raw: &Bytes) -> Result<Ask, Status> {
         _ => Member { id: decode::<pb::MemberRemoveRequest>(raw)?.id, ..Member::default() },
     };
     Ok(Ask::ChangeMembers(Box::new(MemberChange::new(action, member))))
+}
+
+/// The answer also names the members from before a recovery, which the core does not know.
+pub(super) async fn exchange(client: &ClientContext, caller: Caller, heard: Statement) -> Result<Bytes, Status> {
+    let answer = ask_and_audit(client, caller, || "Exchange".to_owned(), Ask::Exchange(Box::new(heard))).await?;
+    let mut own: Statement = decode(&answer)?;
+    if let Some(data_dir) = client.shared.data_dir.clone() {
+        // The disk may hang.
+        let former = tokio::task::spawn_blocking(move || FormerMembers::read(&data_dir)).await;
+        own.peer_urls.extend(former.unwrap_or_default().urls);
+    }
+    Ok(own.encode_to_vec().into())
 }
 
 fn checked(urls: Vec<String>) -> Result<Vec<String>, Status> {

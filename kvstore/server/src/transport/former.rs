@@ -31,7 +31,7 @@ const EVERY: Duration = Duration::from_secs(2);
 pub struct FormerMembers {
     /// In milliseconds since 1970, or 0 if that is not known.
     pub(super) recovered_at: u64,
-    pub(super) urls: BTreeSet<String>,
+    pub(crate) urls: BTreeSet<String>,
 }
 
 impl FormerMembers {
@@ -53,7 +53,7 @@ impl FormerMembers {
         atomic_file::write(&data_dir.join(FILE), format!("{TIME}{}\n{urls}", self.recovered_at), 0o600)
     }
 
-    pub(super) fn read(data_dir: &Path) -> Self {
+    pub(crate) fn read(data_dir: &Path) -> Self {
         let text = fs::read_to_string(data_dir.join(FILE)).unwrap_or_default();
         let lines = || text.lines().map(str::trim);
         Self {

@@ -8,7 +8,7 @@ use raft::eraftpb::HardState;
 use super::{Machine, load, text};
 use crate::{
     core::{
-        Answer, CallId, Caller, Failure, Halt, Options, Request, SecondStore,
+        Answer, CallId, Caller, Core, Failure, Halt, Options, Request, SecondStore,
         auth::Principal,
         members::{Action, Member, MemberChange, Members},
         message::{Body, Envelope, StateHash},
@@ -237,4 +237,53 @@ fn a_copy_from_before_there_were_other_members_stops() {
     }
     copy.core.handle_message(copy.now, ping);
     assert_eq!(copy.core.stopped, Some(Halt::ForgottenMembers { member: 1, witness: 2 }));
+}
+
+/// The statement of `witness` reaches `core`.
+fn tell(core: &mut Core, witness: &Machine) {
+    let statement = Box::new(witness.core.statement(witness.now));
+    core.handle_request(witness.now, CallId(u64::MAX), Caller::Anonymous, Request::Exchange(statement));
+}
+
+#[test]
+fn a_copy_without_a_peer_port_stops_on_the_statement_of_a_member() {
+    let mut three = Three::new(None);
+    let [first, second, _] = &mut three.machines;
+    tell(&mut first.core, second);
+    assert_eq!(first.core.stopped, None, "it is no copy");
+    let (mut copy, mut stranger) = (Machine::new(), Machine::with(State::new(8, 1), HardState::default(), Vec::new()));
+    tell(&mut stranger.core, second);
+    assert_eq!(stranger.core.stopped, None);
+    tell(&mut copy.core, &Machine::new());
+    assert_eq!(copy.core.stopped, None, "it has heard itself");
+    tell(&mut copy.core, second);
+    assert_eq!(copy.core.stopped, Some(Halt::ForgottenMembers { member: 1, witness: 2 }));
+}
+
+#[test]
+fn a_replaced_store_stops_unless_a_removed_member_alone_says_so() {
+    let recovered = |members: &[u64]| {
+        let mut state = State::new(8, members[0]);
+        state.members = Members::new(members.iter().map(|id| Member { id: *id, ..Member::default() }).collect());
+        state.former_clusters = vec![7];
+        let mut machine = Machine::with(state, HardState::default(), Vec::new());
+        machine.core.options.own.name = "recovered".to_owned();
+        machine
+    };
+    let stops = |removed: &[u64], witness: &Machine| {
+        let core = &mut Three::new(None).machines[0].core;
+        core.state.members.removed = removed.to_vec();
+        tell(core, witness);
+        assert!(core.stopped.is_some() || core.status().errors == ["it has found a second store, 8, at recovered"]);
+        core.stopped.is_some()
+    };
+    assert!(stops(&[9], &recovered(&[2])), "one of its members");
+    assert!(stops(&[], &recovered(&[9])), "it has removed none");
+    assert!(stops(&[9], &recovered(&[9, 10])), "a server has joined it");
+    assert!(!stops(&[9], &recovered(&[9])));
+
+    let (mut only, mut later) = (Machine::new(), recovered(&[9]));
+    tell(&mut later.core, &only);
+    tell(&mut only.core, &later);
+    assert_eq!((only.core.stopped, later.core.stopped), (Some(Halt::Replaced { at: 1, cluster: 8 }), None));
 }

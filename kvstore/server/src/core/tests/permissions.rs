@@ -263,3 +263,12 @@ fn each_change_is_recorded_once_and_without_passwords() {
         ]
     );
 }
+
+#[test]
+fn only_root_carries_statements() {
+    let mut machine = machine();
+    machine.caller = user("alice");
+    assert_eq!(machine.ask(Request::Exchange(Box::default())), Err(Failure::PermissionDenied));
+    machine.caller = user("root");
+    machine.ask(Request::Exchange(Box::default())).unwrap();
+}

@@ -1,0 +1,78 @@
+//! Stops a store that should not run, on the word of another one that it cannot hear at a peer port.
+//!
+//! A store that has never had other members does not listen for any. So root carries the word, at the port for clients: it takes a
+//! [`Statement`] from one member and gives it to another. These messages are a wire format between releases.
+
+use std::time::Instant;
+
+use prost::Message;
+
+use super::{Core, Halt, SecondStore};
+
+/// Both the request and the answer.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Statement {
+    /// `None` in a request that only asks.
+    #[prost(message, optional, tag = "1")]
+    pub(crate) witness: Option<Witness>,
+    /// In an answer: the peer URLs of the machines that should hear it.
+    #[prost(string, repeated, tag = "2")]
+    pub(crate) peer_urls: Vec<String>,
+}
+
+/// What a member knows of its store.
+#[derive(Clone, PartialEq, Message)]
+pub(crate) struct Witness {
+    #[prost(uint64, tag = "1")]
+    cluster: u64,
+    #[prost(uint64, tag = "2")]
+    member: u64,
+    #[prost(string, tag = "3")]
+    name: String,
+    /// The other members of its store.
+    #[prost(uint64, repeated, tag = "4")]
+    others: Vec<u64>,
+    /// The clusters whose place its store has taken.
+    #[prost(uint64, repeated, tag = "5")]
+    replaces: Vec<u64>,
+}
+
+impl Core {
+    /// What this member knows, for the members that it does not hear.
+    pub(super) fn statement(&self, now: Instant) -> Statement {
+        let silent = self.others().filter(|id| !self.is_active(now, *id)).filter_map(|id| self.state.members.get(id));
+        let witness = Witness {
+            cluster: self.state.cluster,
+            member: self.state.member,
+            name: self.options.own.name.clone(),
+            others: self.others().collect(),
+            replaces: self.state.former_clusters.clone(),
+        };
+        Statement { witness: Some(witness), peer_urls: silent.flat_map(|member| member.peer_urls.clone()).collect() }
+    }
+
+    pub(super) fn hear(&mut self, witness: &Witness) {
+        let (cluster, member) = (self.state.cluster, self.state.member);
+        if witness.cluster == cluster {
+            if witness.others.contains(&member) && self.has_always_been_alone() {
+                self.stopped.get_or_insert(Halt::ForgottenMembers { member, witness: witness.member });
+            }
+            return;
+        }
+        if !witness.replaces.contains(&cluster) {
+            return;
+        }
+        if self.may_have_removed(witness) {
+            self.handle_second_store(&witness.name, Some(SecondStore { cluster: witness.cluster, is_later: false }));
+        } else {
+            self.stopped.get_or_insert(Halt::Replaced { at: member, cluster: witness.cluster });
+        }
+    }
+
+    /// A removed member's data may be months old. Its recovery holds only once other servers have joined it.
+    fn may_have_removed(&self, witness: &Witness) -> bool {
+        let members = &self.state.members;
+        let is_member = members.rows.iter().any(|row| row.id == witness.member || row.name == witness.name);
+        witness.others.is_empty() && !is_member && !members.removed.is_empty()
+    }
+}
