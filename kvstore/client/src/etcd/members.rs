@@ -17,6 +17,8 @@ const MAX_LEARNED: usize = 16;
 const MAX_FORMER: usize = 8;
 /// How the line with the IDs begins. Earlier releases skip it.
 const IDS: &str = "# store IDs:";
+/// The same for the dropped members.
+const DROPPED: &str = "# dropped:";
 
 pub(super) type Endpoint = (String, Address);
 
@@ -24,6 +26,8 @@ pub(super) struct Members {
     configured: Vec<Endpoint>,
     /// Sorted.
     urls: Vec<String>,
+    /// Those that the store had before it named only one. That may be a copy from before it had others, which they will stop.
+    dropped: Vec<String>,
     /// That of the store with these members, after those of the stores that it has replaced.
     store_ids: Vec<u64>,
     /// In the order in which they are asked. Configured ones that are no members any more come last.
@@ -39,6 +43,7 @@ pub(super) struct Members {
 #[derive(Default)]
 struct Saved {
     urls: Vec<String>,
+    dropped: Vec<String>,
     store_ids: Vec<u64>,
 }
 
@@ -46,11 +51,13 @@ impl Members {
     pub(super) fn new(config: &EtcdConfig, is_tls: bool) -> Self {
         let file = members_file(config);
         let scheme = if is_tls { "https://" } else { "http://" };
-        let (configured, order, urls) = Default::default();
+        let (configured, order, urls, dropped) = Default::default();
         let saved = saved(config);
-        let mut members = Self { configured, order, urls, store_ids: saved.store_ids, last: None, scheme, file };
+        let mut members =
+            Self { configured, order, urls, dropped, store_ids: saved.store_ids, last: None, scheme, file };
         members.configure(config);
         members.urls = members.usable(saved.urls.iter().map(String::as_str));
+        members.dropped = members.usable(saved.dropped.iter().map(String::as_str));
         members.arrange();
         members
     }
@@ -105,7 +112,9 @@ impl Members {
         if is_known || (urls.len() < 2 && self.urls.is_empty()) {
             return;
         }
-        self.urls = urls;
+        let before = std::mem::replace(&mut self.urls, urls);
+        let may_be_a_copy = self.urls.len() == 1 && self.store_ids.last() == Some(&store_id);
+        self.dropped = before.into_iter().filter(|url| may_be_a_copy && !self.urls.contains(url)).collect();
         self.store_ids.retain(|id| *id != store_id);
         self.store_ids.drain(..self.store_ids.len().saturating_sub(MAX_FORMER));
         self.store_ids.push(store_id);
@@ -116,7 +125,10 @@ impl Members {
     fn save(&self) {
         let Some((path, head)) = &self.file else { return };
         let ids: Vec<String> = self.store_ids.iter().map(|id| format!("{id:x}")).collect();
-        let text = format!("{head}\n{IDS} {}\n{}\n", ids.join(" "), self.urls.join("\n"));
+        let mut text = format!("{head}\n{IDS} {}\n{}\n", ids.join(" "), self.urls.join("\n"));
+        if !self.dropped.is_empty() {
+            text += &format!("{DROPPED} {}\n", self.dropped.join(" "));
+        }
         if let Err(error) = atomic_file::write_without_sync(path, text, 0o644) {
             // Only root's processes can.
             tracing::debug!(%error, file = %path.display(), "cannot save the members of the store");
@@ -135,6 +147,11 @@ impl Members {
         order.shuffle(&mut rand::rng());
         let others = self.configured.iter().filter(|(_, address)| order.iter().all(|(_, member)| member != address));
         self.order = [order.clone(), others.cloned().collect()].concat();
+        for dropped in self.dropped.iter().map(|url| (url.clone(), Address::of(url))) {
+            if self.order.iter().all(|(_, address)| *address != dropped.1) {
+                self.order.push(dropped);
+            }
+        }
     }
 }
 
@@ -156,9 +173,10 @@ fn saved(config: &EtcdConfig) -> Saved {
     let urls = text.lines().skip(1).filter(|url| check_endpoint(url).is_ok()).take(MAX_LEARNED);
     let urls: Vec<String> = urls.map(str::to_owned).collect();
     let is_of_store = text.lines().next() == Some(&head) || config.endpoints.iter().any(|url| urls.contains(url));
-    let ids = text.lines().find_map(|line| line.strip_prefix(IDS)).unwrap_or_default().split_whitespace();
-    let store_ids = ids.filter_map(|id| u64::from_str_radix(id, 16).ok()).take(MAX_FORMER + 1).collect();
-    if is_of_store { Saved { urls, store_ids } } else { Saved::default() }
+    let words = |head| text.lines().find_map(|line| line.strip_prefix(head)).unwrap_or_default().split_whitespace();
+    let dropped = words(DROPPED).map(str::to_owned).collect();
+    let store_ids = words(IDS).filter_map(|id| u64::from_str_radix(id, 16).ok()).take(MAX_FORMER + 1).collect();
+    if is_of_store { Saved { urls, dropped, store_ids } } else { Saved::default() }
 }
 
 #[cfg(test)]
@@ -186,5 +204,19 @@ mod tests {
         assert_eq!(names(&members("http://a:1")), ["http://c:1", "http://a:1"], "the survivor of a recovery counts");
         assert_eq!(members("http://a:1").known_store().map(|it| (it.id, it.former)), Some((8, vec![7])));
         assert!(members("http://a:11").known_store().is_none());
+    }
+
+    #[test]
+    fn a_copy_that_names_only_itself_does_not_make_a_client_forget_the_others() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = EtcdConfig { members_file: Some(folder.path().join("m")), ..EtcdConfig::insecure("http://a:1") };
+        let after = |urls: &[&str]| {
+            Members::new(&config, false).learn(7, urls.iter().copied());
+            Vec::from_iter(Members::new(&config, false).to_try().into_iter().map(|(name, _)| name))
+        };
+        after(&["http://a:1", "http://b:1", "http://c:1"]);
+        assert_eq!(after(&["http://a:1"]), ["http://a:1", "http://b:1", "http://c:1"]);
+        assert_eq!(known_endpoints(&config), ["http://a:1"], "they are no members");
+        assert_eq!(after(&["http://a:1", "http://d:1"]).len(), 2);
     }
 }
