@@ -123,7 +123,7 @@ impl Accounts {
         );
     }
 
-    /// Promotes the learners of further servers, and renews the certificates of this one's member. Never returns.
+    /// Promotes the learners of further servers, stops second stores, and renews the certificates of this one's member. Never returns.
     pub(crate) async fn keep_members(&self) {
         if own_etcd::is_used(&self.pki) {
             return std::future::pending().await;
@@ -131,6 +131,7 @@ impl Accounts {
         tokio::join!(
             crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()),
             crate::servers::keep_renewing(self.pki.clone()),
+            crate::servers::keep_stopping_second_stores(self.keeper.root.clone()),
         );
     }
 

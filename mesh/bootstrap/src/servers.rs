@@ -3,7 +3,7 @@
 //! ```text
 //!   a server:   token --server ──> an authority for members, a second secret, peer options in store.yaml
 //!   other host: join --server  ──> all keys, for that secret ──> its own certificates ──> a learner of the store
-//!   every join server:  promotes learners, renews its member's certificates, and keeps secrets and the list of hosts equal on all servers
+//!   every join server:  promotes learners, stops second stores, renews its member's certificates, and keeps secrets and the list of hosts equal on all servers
 //! ```
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
@@ -11,6 +11,7 @@ mod own_member;
 mod promotion;
 mod recovery;
 mod renewal;
+mod second_stores;
 mod shared_files;
 
 use std::collections::BTreeMap;
@@ -38,6 +39,7 @@ pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub use recovery::{Answering, ask_members, known_peer_urls, original_server, rejoin, set_data_aside, store_ids};
 pub(crate) use renewal::keep_renewing;
+pub(crate) use second_stores::keep_stopping_second_stores;
 pub(crate) use shared_files::share;
 
 const PEER_PORT: u16 = 2380;
@@ -96,8 +98,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         return Ok((token, false));
     }
     let options = files::read(&layout.store())?.with_context(|| format!("{} is missing", layout.store().display()))?;
-    // The way back to 0.2.0 has left them as comments.
-    let lacks_peers = !options.lines().any(|line| !line.starts_with('#') && line.contains("peer-transport-security"));
+    let lacks_peers = !has_peer_port(&options);
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
@@ -119,10 +120,7 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
         "{} holds the data of another store: remove it",
         layout.store_data.display()
     );
-    for name in KEYS.iter().chain(&shared_files::NAMES) {
-        let text = kit.pki.get(*name).with_context(|| format!("the other server has not sent {name}"))?;
-        files::write(&layout.pki().join(name), text, files::PRIVATE)?;
-    }
+    kit.write(layout, KEYS.into_iter().chain(shared_files::NAMES))?;
     let (mut writer, authority) = (Writer::new(layout), authority(layout, "ca")?);
     let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
     writer.replace_pair("store", &store_certificate(&authority, address, node, &networks)?)?;
@@ -203,7 +201,16 @@ async fn members(layout: &Layout) -> Result<MemberListResponse> {
 
 /// Whether this host was prepared for further servers, or is one.
 pub fn may_have_other_servers(layout: &Layout) -> bool {
-    layout.pair(MEMBERS_CA).0.exists()
+    admits_servers(&layout.pki())
+}
+
+/// Takes the text of `store.yaml`, in which the way back to 0.2.0 leaves these options as comments.
+fn has_peer_port(options: &str) -> bool {
+    options.lines().any(|line| !line.starts_with('#') && line.contains("peer-transport-security"))
+}
+
+fn admits_servers(pki: &Path) -> bool {
+    pki.join(MEMBERS_CA).with_extension("crt").exists()
 }
 
 /// Makes sure that the store can do without this server's member. If that is the only voter, a learner becomes one.
@@ -264,6 +271,13 @@ impl ServerKit {
             pki: KEYS.iter().chain(&shared_files::NAMES).map(read).collect::<Result<_>>()?,
             operator_options: files::read(&layout.process("operator"))?.unwrap_or_default(),
             pool: options_of(&layout, "operator")?.remove(POOL),
+        })
+    }
+
+    fn write(&self, layout: &Layout, names: impl IntoIterator<Item = &'static str>) -> Result<()> {
+        names.into_iter().try_for_each(|name| {
+            let text = self.pki.get(name).with_context(|| format!("the other server has not sent {name}"))?;
+            files::write(&layout.pki().join(name), text, files::PRIVATE)
         })
     }
 

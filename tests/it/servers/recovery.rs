@@ -155,13 +155,35 @@ fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
 fn a_new_machine_takes_the_place_of_all_servers() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
+        .stage("an image", take_an_image)
         .stage("three servers", grow)
+        .stage("the image returns", an_image_from_before_there_were_servers_stops)
         .step("a clone", a_clone_leaves_its_original_alone)
         .stage("a copy, and the loss of all", all_servers_are_lost)
         .stage("wrong snapshots", wrong_snapshots_are_refused)
         .stage("a new machine", a_new_machine_recovers)
         .stage("former servers", former_servers_undo_nothing)
         .run();
+}
+
+fn take_an_image(hosts: &Hosts) -> Result<()> {
+    let image = "systemctl stop causeway-store
+         tar -C / -cf /mnt/image.tar etc/causeway/store.yaml var/lib/causeway-store/
+         systemctl start causeway-store";
+    hosts.host("a1")?.run(image).map(drop)
+}
+
+/// Regression: it has no peer port, so it went on as a second store with the same ID, and was OK.
+fn an_image_from_before_there_were_servers_stops(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    let token = a1.run("causeway token --server")?;
+    a1.run(
+        "systemctl stop causeway-store; rm -r /var/lib/causeway-store/* /etc/causeway/pki/{member*,server-secret}
+         tar -C / -xf /mnt/image.tar; systemctl start causeway-store || true",
+    )?;
+    says(a1, "cat /var/lib/causeway-store/retired", |reason| reason.contains("before its cluster had other members"))?;
+    a1.run(&format!("causeway join --server 192.168.50.32 {token}"))?;
+    has_voters(a1, &["a1", "a2", "a3"])
 }
 
 /// Regression: `join --server` and `leave` removed the member of the original.
@@ -257,8 +279,11 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
     says(b1, "cat /etc/causeway/pki/hosts", |known| known.contains("a2 revoked"))?;
     b1.run("causeway token | cmp - /mnt/token; head -1 /mnt/log | grep -f /mnt/token >/mnt/join")?;
     // Regression: the host stayed with a former store that answered.
-    a1.run("ip link set eth0 up; systemctl start causeway-store")?;
+    a1.run("iptables -I INPUT -s 192.168.50.35 -j DROP; ip link set eth0 up; systemctl start causeway-store")?;
     hosts.host("a4")?.run("$(cat /mnt/join); grep -q 192.168.50.35 /etc/causeway/store-client.yaml")?;
+    // Regression: that went on for good, and was OK.
+    a1.run("iptables -D INPUT 1")?;
+    says(a1, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
     a1.lose()
 }
 

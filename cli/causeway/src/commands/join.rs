@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
-use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, Started, Token};
+use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
 use kvstore_server::RecoverError;
 use model::NodeName;
 
@@ -41,14 +41,8 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let node = host::node_name(&layout)?;
     let (kit, local) = bootstrap::fetch_server_kit(&args.first_host, &args.token, &node).await?;
     args.token = kit.plain_token(&args.token);
-    ensure!(
-        !(layout.store().exists() && !bootstrap::may_have_other_servers(&layout) && is_own_token(&args, &layout)?),
-        "nothing is changed: this host's files are from before the cluster had other servers, so it runs a second store. Run \
-         `causeway leave --force` here, and repeat the command"
-    );
     // The agent of a server that comes back may reach no store before its own member runs.
-    let is_server =
-        layout.store().exists() && bootstrap::may_have_other_servers(&layout) && is_own_token(&args, &layout)?;
+    let is_server = layout.store().exists() && is_own_token(&args, &layout)?;
     if !is_server && join(&args, &layout).await? != ExitCode::SUCCESS {
         return Ok(ExitCode::FAILURE);
     }
@@ -56,7 +50,7 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let IpAddr::V4(address) = args.address.or(chosen).map_or(local, IpAddr::V4) else {
         bail!("a server needs an IPv4 address: give --address");
     };
-    let has_rejoined = is_server && rejoin(&args, &layout, &node, address).await?;
+    let has_rejoined = is_server && rejoin(&args, &layout, &kit, &node, address).await?;
     if !layout.store().exists() {
         bootstrap::become_server(&layout, &kit, &node, address).await?;
     }
@@ -95,12 +89,12 @@ fn is_own_token(args: &Args, layout: &Layout) -> Result<bool> {
     Ok(authority.as_deref() == Some(args.token.authority()))
 }
 
-async fn rejoin(args: &Args, layout: &Layout, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
+async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
     let data = super::downgrade::data_dir(layout)?;
     let is_damaged =
         |error| matches!(error, RecoverError::Disk(_) | RecoverError::Checkpoint { .. } | RecoverError::Raft(_));
     let has_member = kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(is_damaged);
-    let has_rejoined = bootstrap::rejoin(layout, &args.first_host, (node, address), (&data, has_member)).await?;
+    let has_rejoined = bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, has_member)).await?;
     if has_rejoined {
         eprintln!(
             "this server becomes a new member of the store; what its former one had is in {}/before-*",

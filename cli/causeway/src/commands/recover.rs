@@ -174,7 +174,12 @@ impl Recovery {
         eprintln!("{}", losses(&members, kept));
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
-        let former_members = FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?);
+        let peer_urls = bootstrap::known_peer_urls(layout)?;
+        // An only server that goes on where it was replaces nothing, so its store keeps its ID.
+        if peer_urls.is_empty() && matches!(source, Source::OwnData) {
+            cluster_ids.clear();
+        }
+        let former_members = FormerMembers::with(&data, peer_urls);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
         let first_store_key = wire::own::ipam_first_store_key(&cluster);
         Ok(Self { data, source, cluster_ids, former_members, first_store_key, replaces_working_store })

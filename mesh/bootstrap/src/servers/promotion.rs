@@ -9,7 +9,7 @@ use etcd_client::{Client, Member};
 use kvstore::EtcdConfig;
 
 use super::recovery::note_store;
-use super::{MEMBERS_CA, STORE_TIMEOUT, is_in_sync};
+use super::{STORE_TIMEOUT, admits_servers, is_in_sync};
 
 const EVERY: Duration = Duration::from_secs(1);
 
@@ -26,19 +26,20 @@ pub enum Promotion {
 pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Client) {
     let reach = |learner: &Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
     loop {
-        tokio::time::sleep(EVERY).await;
         let promoting = async {
             if let Err(error) = note_store(&pki, &mut store).await {
                 tracing::debug!(error = format!("{error:#}"), "the store is not noted");
             }
+            if !admits_servers(&pki) {
+                return Ok(());
+            }
             promote_learners(&mut store, Promotion::ToOddNumber, reach).await
         };
-        if pki.join(MEMBERS_CA).with_extension("crt").exists()
-            && let Ok(Err(error)) = tokio::time::timeout(STORE_TIMEOUT, promoting).await
-        {
+        if let Ok(Err(error)) = tokio::time::timeout(STORE_TIMEOUT, promoting).await {
             // Mostly another server was first.
             tracing::debug!(error = format!("{error:#}"), "no learner is promoted");
         }
+        tokio::time::sleep(EVERY).await;
     }
 }
 

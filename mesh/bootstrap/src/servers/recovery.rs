@@ -14,13 +14,13 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{
-    ASKING, OwnMember, STORE_TIMEOUT, add_learner, issue_member, may_have_other_servers, peer_url, root_config,
-    with_name,
+    ASKING, KEYS, OwnMember, SECRET, STORE_TIMEOUT, ServerKit, add_learner, admits_servers, has_peer_port,
+    issue_member, may_have_other_servers, peer_url, root_config, with_name,
 };
 use crate::accounts::ROOT;
 use crate::address_change::{Move, lost_address, move_store};
 use crate::first_host::{STORE_PORT, Writer, host_of};
-use crate::{Address, Layout, files};
+use crate::{Address, Layout, config_files, files};
 
 /// How the names of the folders with earlier data begin, within the data directory. That may be a mount point.
 const ASIDE: &str = "before-";
@@ -93,7 +93,7 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
 /// When this host's files cannot be read.
 pub fn known_peer_urls(layout: &Layout) -> Result<Vec<String>> {
     if !may_have_other_servers(layout) {
-        return Ok(Vec::new());
+        return Ok(lost_address(layout)?.into_iter().map(peer_url).collect());
     }
     Ok(known_hosts(layout)?.into_iter().filter_map(|host| host.parse().ok()).map(peer_url).collect())
 }
@@ -146,7 +146,7 @@ pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
 pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
     let list = store.member_list().await?;
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
-    if files::read(&pki.join(STORE_PEERS))?.as_ref() != Some(&peers) {
+    if admits_servers(pki) && files::read(&pki.join(STORE_PEERS))?.as_ref() != Some(&peers) {
         files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
     }
     let id = list.header().context("the answer has no header")?.cluster_id();
@@ -184,7 +184,7 @@ pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
 /// When that store does not answer or refuses, or this server's member works in another.
 pub async fn rejoin(
     layout: &Layout,
-    server: &Address,
+    (server, kit): (&Address, &ServerKit),
     (node, address): (&NodeName, Ipv4Addr),
     (data, has_member): (&Path, bool),
 ) -> Result<bool> {
@@ -192,7 +192,9 @@ pub async fn rejoin(
     let silent = || format!("nothing is changed: the store at {} does not answer", server.host);
     let mut store = kvstore::etcd_client(&root).await?;
     let list = timeout(STORE_TIMEOUT, store.member_list()).await.with_context(silent)?.with_context(silent)?;
-    if has_member && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    // Without a peer port, its files are from before the cluster had other servers.
+    if has_member && has_peer_port(&options) && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
         return Ok(false);
     }
     if let Some(original) = original_server(layout).await? {
@@ -201,10 +203,10 @@ pub async fn rejoin(
              run `causeway leave --force` here, and repeat the command"
         );
     }
-    let (lost, options) = (lost_address(layout)?, files::read(&layout.store())?.unwrap_or_default());
+    let lost = lost_address(layout)?;
     let is_here = Netlink::open()?.addresses(None)?.iter().any(|(_, net)| net.addr() == IpAddr::V4(address));
     ensure!(
-        is_here && (lost.is_some() || options.contains(&url)),
+        is_here && (lost.is_some() || options.contains(&format!("//{address}:"))),
         "nothing is changed: this server's member does not listen at {address}: check --address"
     );
     let cluster_id = list.header().map(ResponseHeader::cluster_id);
@@ -233,13 +235,21 @@ pub async fn rejoin(
     }
     tokio::task::block_in_place(|| crate::disable("causeway-store"))?;
     set_data_aside(data)?;
+    // The members have another authority if their store was restored with a copy from before there was one.
+    kit.write(layout, KEYS)?;
+    if !layout.pki().join(SECRET).exists() {
+        kit.write(layout, [SECRET])?;
+    }
     if let Some(old) = lost {
         move_store(&mut Writer::new(layout), layout, node, Move { old, new: address })?;
     }
     issue_member(&mut Writer::new(layout), layout, address, node)?;
     let members =
         timeout(STORE_TIMEOUT, add_learner(&root, node, &url)).await.context("the store does not answer")??;
-    let options = with_name(&files::read(&layout.store())?.unwrap_or_default(), node);
+    let mut options = with_name(&files::read(&layout.store())?.unwrap_or_default(), node);
+    if !has_peer_port(&options) {
+        options += &config_files::store_peers(&url, &members, layout);
+    }
     let kept: String =
         options.lines().filter(|line| !line.starts_with(INITIAL_CLUSTER)).flat_map(|line| [line, "\n"]).collect();
     files::write_options(&layout.store(), &format!("{kept}{INITIAL_CLUSTER} \"{}\"\n", members.join(",")))?;
@@ -247,7 +257,7 @@ pub async fn rejoin(
 }
 
 /// The configuration for the member on one host.
-fn only_at(root: &EtcdConfig, host: &str) -> EtcdConfig {
+pub(super) fn only_at(root: &EtcdConfig, host: &str) -> EtcdConfig {
     let endpoints = vec![format!("https://{host}:{STORE_PORT}")];
     EtcdConfig { endpoints, auto_sync_interval: None, members_file: None, ..root.clone() }
 }

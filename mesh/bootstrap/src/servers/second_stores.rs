@@ -1,0 +1,45 @@
+//! Stops stores that should not run: one that a recovery has replaced, and a member's copy from before it had others.
+//!
+//! Members tell each other at their peer ports, but a store that has never admitted servers has none, and a firewall may have been
+//! opened for it only later. Every server reaches the port for clients, as root.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use anyhow::Result;
+use kvstore::{EtcdConfig, Statement, Witness};
+use tokio::task::JoinSet;
+use tokio::time::timeout;
+
+use super::ASKING;
+use super::recovery::only_at;
+use crate::first_host::host_of;
+
+const EVERY: Duration = Duration::from_secs(1);
+
+/// Gives the statement of this server's member to the machines that it names. Never returns.
+pub(crate) async fn keep_stopping_second_stores(root: EtcdConfig) {
+    let own = EtcdConfig { auto_sync_interval: None, members_file: None, ..root };
+    loop {
+        if let Err(error) = carry_statements(&own).await {
+            tracing::debug!(error = format!("{error:#}"), "this server's member gives no statement");
+        }
+        tokio::time::sleep(EVERY).await;
+    }
+}
+
+async fn carry_statements(own: &EtcdConfig) -> Result<()> {
+    let mut witness = Witness::connect(own)?;
+    loop {
+        let statement = timeout(ASKING, witness.exchange(Statement::default())).await??;
+        let hosts: BTreeSet<&str> = statement.peer_urls.iter().map(|url| host_of(url)).collect();
+        let mut telling = JoinSet::new();
+        for host in hosts {
+            let (mut other, statement) = (Witness::connect(&only_at(own, host))?, statement.clone());
+            telling.spawn(timeout(ASKING, async move { other.exchange(statement).await }));
+        }
+        // Mostly nothing runs there.
+        drop(telling.join_all().await);
+        tokio::time::sleep(EVERY).await;
+    }
+}
