@@ -5,7 +5,8 @@
 #[global_allocator]
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
-/// Returns memory to the system half a second after it was freed; jemalloc's default is ten seconds.
+/// Returns memory to the system half a second after it was freed; jemalloc's default is ten seconds. Large allocations begin
+/// at a page: at a random place each takes one more, which is 6 % of the store's chunks.
 ///
 /// The settings are part of the binary, so that every build has them. `_RJEM_MALLOC_CONF` in the environment overrides
 /// them.
@@ -14,4 +15,4 @@ static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 // SAFETY: jemalloc declares `const char *malloc_conf` under this name as a weak symbol, to be defined by the program, and
 // only reads it. A reference to an array is such a pointer, and the text ends with a zero byte.
 #[unsafe(export_name = "_rjem_malloc_conf")]
-static SETTINGS: &[u8; 36] = b"dirty_decay_ms:500,muzzy_decay_ms:0\0";
+static SETTINGS: &[u8; 58] = b"dirty_decay_ms:500,muzzy_decay_ms:0,cache_oblivious:false\0";

@@ -10,6 +10,7 @@ mod arena;
 mod bytes_slab;
 mod changes;
 mod compact;
+mod details;
 mod history;
 mod index;
 mod keys;

@@ -3,9 +3,16 @@
 //! Each piece is stored in the smallest size class that fits. A freed slot is reused for the next piece of similar
 //! length, and nothing ever moves. Pieces above the largest class get their own allocation.
 
-/// Location of a piece: its class, its length unless it has an allocation of its own, and its slot.
+/// Location of a piece: its class, its length unless it has an allocation of its own, and its slot. It also has two flags for its owner.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[repr(Rust, packed(4))]
 pub(crate) struct Handle(u64);
+
+#[derive(Clone, Copy)]
+pub(crate) enum Flag {
+    First = 0,
+    Second = 1,
+}
 
 /// Size classes grow by 16 bytes up to here, above it by an eighth, so at most an eighth of a slot is wasted.
 const FINE: usize = 256;
@@ -14,6 +21,7 @@ const LARGEST: usize = 32 << 10;
 const CHUNK: usize = 64 << 10;
 const CLASS_SHIFT: u32 = 56;
 const LEN_SHIFT: u32 = 40;
+const FLAG_SHIFT: u32 = 38;
 const OWN: u8 = u8::MAX;
 
 #[derive(Debug)]
@@ -46,9 +54,12 @@ impl BytesSlab {
         Self { classes, own: Vec::new(), own_free: Vec::new() }
     }
 
-    pub(crate) fn insert(&mut self, piece: &[u8]) -> Handle {
-        let class = self.class_of(piece.len());
+    /// The piece is `head` followed by `rest`.
+    pub(crate) fn insert(&mut self, head: &[u8], rest: &[u8]) -> Handle {
+        let len = head.len() + rest.len();
+        let class = self.class_of(len);
         if class == OWN {
+            let piece = [head, rest].concat();
             let slot = match self.own_free.pop() {
                 Some(slot) => {
                     self.own[slot as usize] = piece.into();
@@ -62,8 +73,9 @@ impl BytesSlab {
             return Handle(u64::from(OWN) << CLASS_SHIFT | slot);
         }
         let (slot, place) = self.classes[usize::from(class)].take();
-        place[..piece.len()].copy_from_slice(piece);
-        Handle(u64::from(class) << CLASS_SHIFT | (piece.len() as u64) << LEN_SHIFT | slot)
+        place[..head.len()].copy_from_slice(head);
+        place[head.len()..len].copy_from_slice(rest);
+        Handle(u64::from(class) << CLASS_SHIFT | (len as u64) << LEN_SHIFT | slot)
     }
 
     pub(crate) fn get(&self, handle: Handle) -> &[u8] {
@@ -117,8 +129,17 @@ impl Class {
 // === impl Handle ===
 
 impl Handle {
+    pub(crate) fn with(self, flag: Flag, is_set: bool) -> Self {
+        let shift = FLAG_SHIFT + flag as u32;
+        Self(self.0 & !(1 << shift) | u64::from(is_set) << shift)
+    }
+
+    pub(crate) fn has(self, flag: Flag) -> bool {
+        self.0 >> (FLAG_SHIFT + flag as u32) & 1 == 1
+    }
+
     fn parts(self) -> (u8, u64) {
-        ((self.0 >> CLASS_SHIFT) as u8, self.0 & ((1 << LEN_SHIFT) - 1))
+        ((self.0 >> CLASS_SHIFT) as u8, self.0 & ((1 << FLAG_SHIFT) - 1))
     }
 
     fn len(self) -> usize {
@@ -136,7 +157,12 @@ mod tests {
         let piece = |len: usize| (0..len).map(|i| (i * 7 + len) as u8).collect::<Vec<_>>();
         let lengths: Vec<usize> = (0..700).chain([4096, 32 << 10, (32 << 10) + 1, 1 << 20]).collect();
         for _ in 0..2 {
-            let handles: Vec<Handle> = lengths.iter().map(|len| slab.insert(&piece(*len))).collect();
+            let mut insert = |len: usize| {
+                let piece = piece(len);
+                let (head, rest) = piece.split_at(len / 3);
+                slab.insert(head, rest).with(Flag::First, true).with(Flag::Second, true)
+            };
+            let handles: Vec<Handle> = lengths.iter().map(|len| insert(*len)).collect();
             for (len, handle) in lengths.iter().zip(&handles) {
                 assert_eq!(slab.get(*handle), piece(*len), "length {len}");
             }

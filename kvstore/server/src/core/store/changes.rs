@@ -40,9 +40,10 @@ impl Store {
             let before = self.versions.at(version.older, version.revision - 1).map(|older| self.versions.get(older));
             // The previous state is what a read at the previous revision would return: nothing once that is compacted,
             // and nothing for a key that this revision creates, even if it deleted it first.
-            let is_read = version.revision > self.compacted && version.created != version.revision;
+            let kv = self.kv(version);
+            let is_read = version.revision > self.compacted && kv.created != version.revision;
             let before = before.filter(|before| is_read && !before.is_delete());
-            (self.kv(version), before.map(|before| self.kv(before)))
+            (kv, before.map(|before| self.kv(before)))
         })
     }
 }

@@ -87,8 +87,8 @@ impl Store {
     }
 
     fn drop_version(&mut self, number: u32) {
-        let len = self.versions.value(self.versions.get(number)).len();
-        self.size = self.size.saturating_sub(self.versions.cost(len));
+        let (_, value) = self.versions.contents(self.versions.get(number));
+        self.size = self.size.saturating_sub(self.versions.cost(value.len()));
         self.versions.remove(number);
     }
 }

@@ -72,7 +72,7 @@ impl Store {
             Some(id) => (id, self.keys.newest(id)),
             None => (self.keys.insert(&kv.key, NONE, false), NONE),
         };
-        let before = (older != NONE).then(|| *self.versions.get(older)).filter(|version| !version.is_delete());
+        let before = self.versions.details(older);
         let (created, version, lease) = (kv.create_revision, kv.version, kv.lease);
         let new_version = NewVersion { revision, sub, key: id, created, version, lease, value: &kv.value, older };
         let number = self.versions.insert(&new_version, true);

@@ -187,12 +187,15 @@ impl Index {
         })
     }
 
-    /// Returns the upper half if the node was split.
+    /// Returns the upper part if the node was split.
     fn insert_in(&mut self, keys: &Keys, node: u32, id: KeyId, key: &[u8]) -> Option<Child> {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
-                held.insert(held.partition_point(|other| keys.name(*other) < key), id);
-                let upper = (held.len() > WIDTH).then(|| held.split_off(WIDTH / 2))?;
+                let at = held.partition_point(|other| keys.name(*other) < key);
+                held.insert(at, id);
+                // Keys that come in order would leave every leaf half empty.
+                let kept = if at == WIDTH - 1 { WIDTH * 7 / 8 } else { WIDTH / 2 };
+                let upper = (held.len() >= WIDTH).then(|| held.split_off(kept))?;
                 let (low, live) = (upper[0], live(keys, &upper));
                 return Some(Child { node: self.add(Node::Leaf(upper)), low, live });
             }

@@ -2,11 +2,12 @@
 
 use super::{
     arena::Arena,
-    bytes_slab::{BytesSlab, Handle},
+    bytes_slab::{BytesSlab, Flag, Handle},
 };
 
 /// What a key counts beside its name. Members of all releases must agree on it, since the quota depends on it.
 const ACCOUNTED_BYTES: u64 = 30;
+const IS_LIVE: Flag = Flag::First;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) struct KeyId(pub(crate) u32);
@@ -15,7 +16,6 @@ pub(crate) struct KeyId(pub(crate) u32);
 struct Row {
     name: Handle,
     newest: u32,
-    live: bool,
 }
 
 #[derive(Debug)]
@@ -32,8 +32,8 @@ impl Keys {
     }
 
     pub(crate) fn insert(&mut self, key: &[u8], newest: u32, live: bool) -> KeyId {
-        let name = self.names.insert(key);
-        KeyId(self.rows.insert(Row { name, newest, live }))
+        let name = self.names.insert(&[], key).with(IS_LIVE, live);
+        KeyId(self.rows.insert(Row { name, newest }))
     }
 
     pub(crate) fn remove(&mut self, id: KeyId) {
@@ -52,12 +52,12 @@ impl Keys {
 
     /// Whether the key exists: its newest version is not a deletion.
     pub(crate) fn is_live(&self, id: KeyId) -> bool {
-        self.rows.get(id.0).live
+        self.rows.get(id.0).name.has(IS_LIVE)
     }
 
     pub(crate) fn set_newest(&mut self, id: KeyId, newest: u32, live: bool) {
         let row = self.rows.get_mut(id.0);
-        (row.newest, row.live) = (newest, live);
+        *row = Row { name: row.name.with(IS_LIVE, live), newest };
     }
 
     /// Accounted bytes for a key, including its entry in the index.

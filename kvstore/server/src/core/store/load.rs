@@ -90,7 +90,8 @@ impl Store {
         let (mut number, mut bytes) = (self.versions.at(self.keys.newest(id), scope.to_revision)?, 0);
         loop {
             let version = self.versions.get(number);
-            bytes += VERSION_BYTES + self.versions.value(version).len();
+            let (_, value) = self.versions.contents(version);
+            bytes += VERSION_BYTES + value.len();
             if version.older == NONE || version.revision <= scope.from_revision {
                 return Some((number, bytes > scope.whole_bytes));
             }
@@ -106,15 +107,15 @@ impl Store {
                 return (copies, Some(number));
             }
             let version = self.versions.get(number);
-            let value = Bytes::copy_from_slice(self.versions.value(version));
+            let (details, value) = self.versions.contents(version);
             bytes += VERSION_BYTES + value.len();
             copies.push(VersionDump {
                 revision: version.revision,
                 sub: version.sub,
-                created: version.created,
-                version: version.version,
-                lease: version.lease,
-                value,
+                created: details.created,
+                version: details.version,
+                lease: details.lease,
+                value: Bytes::copy_from_slice(value),
             });
             number = version.newer;
         }
@@ -161,9 +162,8 @@ impl Store {
                 ids.push(id);
             }
         }
-        for id in ids.iter().filter(|id| store.keys.newest(**id) != NONE) {
-            let newest = store.versions.get(store.keys.newest(*id));
-            if !newest.is_delete() && newest.lease != 0 {
+        for id in &ids {
+            if let Some(newest) = store.versions.details(store.keys.newest(*id)).filter(|newest| newest.lease != 0) {
                 leased(newest.lease, *id);
             }
         }

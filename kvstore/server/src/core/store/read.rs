@@ -111,13 +111,14 @@ impl Store {
     }
 
     pub(super) fn kv<'a>(&'a self, version: &'a Version) -> Kv<'a> {
+        let (details, value) = self.versions.contents(version);
         Kv {
             key: self.keys.name(version.key),
-            value: self.versions.value(version),
-            created: version.created,
+            value,
+            created: details.created,
             modified: version.revision,
-            version: version.version,
-            lease: version.lease,
+            version: details.version,
+            lease: details.lease,
         }
     }
 }

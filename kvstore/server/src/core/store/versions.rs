@@ -4,7 +4,8 @@ use std::collections::VecDeque;
 
 use super::{
     arena::Arena,
-    bytes_slab::{BytesSlab, Handle},
+    bytes_slab::{BytesSlab, Flag, Handle},
+    details::{self, Details},
     keys::KeyId,
 };
 
@@ -14,6 +15,9 @@ pub(crate) const NONE: u32 = u32::MAX;
 const ACCOUNTED_BYTES: u64 = 80;
 /// Changes at the end of the log that a search looks at first.
 const RECENT: usize = 32;
+const IS_DELETE: Flag = Flag::First;
+/// Its [`Details`] stand before the value.
+const HAS_DETAILS: Flag = Flag::Second;
 
 /// One write of a key. A key is written at most once per revision.
 #[derive(Debug, Clone, Copy)]
@@ -22,10 +26,6 @@ pub(crate) struct Version {
     /// Position among the changes of its revision.
     pub(crate) sub: u32,
     pub(crate) key: KeyId,
-    /// `created` and `version` are 0 for a deletion.
-    pub(crate) created: i64,
-    pub(crate) version: i64,
-    pub(crate) lease: i64,
     value: Handle,
     pub(crate) older: u32,
     pub(crate) newer: u32,
@@ -56,7 +56,7 @@ pub(crate) struct Versions {
 
 impl Version {
     pub(crate) fn is_delete(&self) -> bool {
-        self.version == 0
+        self.value.has(IS_DELETE)
     }
 }
 
@@ -69,14 +69,17 @@ impl Versions {
 
     /// Adds a version after `older`. `logged`: add it to the log, for watches.
     pub(crate) fn insert(&mut self, new_version: &NewVersion, logged: bool) -> u32 {
-        let value = self.values.insert(new_version.value);
+        let NewVersion { revision, created, version, lease, .. } = *new_version;
+        let (details, is_delete) = (Details { created, version, lease }, version == 0);
+        let has_details = details != Details::implied(revision, is_delete);
+        let mut buffer = [0; details::MAX_BYTES];
+        let head = if has_details { details.encode(revision, &mut buffer) } else { &[] };
+        let value =
+            self.values.insert(head, new_version.value).with(IS_DELETE, is_delete).with(HAS_DETAILS, has_details);
         let number = self.rows.insert(Version {
-            revision: new_version.revision,
+            revision,
             sub: new_version.sub,
             key: new_version.key,
-            created: new_version.created,
-            version: new_version.version,
-            lease: new_version.lease,
             value,
             older: new_version.older,
             newer: NONE,
@@ -94,8 +97,20 @@ impl Versions {
         self.rows.get(number)
     }
 
-    pub(crate) fn value(&self, version: &Version) -> &[u8] {
-        self.values.get(version.value)
+    /// Its details and its value.
+    pub(crate) fn contents(&self, version: &Version) -> (Details, &[u8]) {
+        let piece = self.values.get(version.value);
+        if version.value.has(HAS_DETAILS) {
+            Details::decode(version.revision, piece)
+        } else {
+            (Details::implied(version.revision, version.is_delete()), piece)
+        }
+    }
+
+    /// `None` for a deletion, and for [`NONE`].
+    pub(crate) fn details(&self, number: u32) -> Option<Details> {
+        let version = (number != NONE).then(|| self.get(number))?;
+        (!version.is_delete()).then(|| self.contents(version).0)
     }
 
     /// Removes a version from its chain.

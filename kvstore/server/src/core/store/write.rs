@@ -26,7 +26,7 @@ impl Store {
             Some(id) => (id, self.keys.newest(id)),
             None => (self.keys.insert(key, NONE, false), NONE),
         };
-        let before = (older != NONE).then(|| *self.versions.get(older)).filter(|version| !version.is_delete());
+        let before = self.versions.details(older);
         let (created, version) = before.map_or((revision, 1), |before| (before.created, before.version + 1));
         let number =
             self.versions.insert(&NewVersion { revision, sub, key: id, created, version, lease, value, older }, true);
@@ -53,7 +53,7 @@ impl Store {
         gone.into_iter()
             .map(|id| {
                 let older = self.keys.newest(id);
-                let lease_before = self.versions.get(older).lease;
+                let lease_before = self.versions.details(older).map_or(0, |before| before.lease);
                 let new_version =
                     NewVersion { revision, sub, key: id, created: 0, version: 0, lease: 0, value: &[], older };
                 let number = self.versions.insert(&new_version, true);
