@@ -12,6 +12,9 @@ use super::{
 
 /// Ticks between two pings. Followers would not hear of each other otherwise.
 const PING_TICKS: u64 = 4;
+/// The log keeps for members that are away at most this share of what a snapshot would send them, or so many bytes if that is more.
+const SHARE_FOR_ABSENT: u64 = 64;
+const BYTES_FOR_ABSENT: u64 = 4 << 20;
 
 #[derive(Debug, Default)]
 pub(super) struct Peer {
@@ -223,8 +226,12 @@ impl Core {
         let everywhere = self.others().map(|id| self.known_progress(id).index).min().unwrap_or(applied);
         // Without the first entry a new member starts from a snapshot, which tells it the members.
         let unneeded = needed.min(applied.saturating_sub(spare).max(everywhere)).max(1);
+        let present = self.others().filter(|id| self.is_active(now, *id));
+        let only_for_absent = present.map(|id| self.known_progress(id).index).fold(needed, u64::min);
+        let absent_bytes = (self.state.size() / SHARE_FOR_ABSENT).max(BYTES_FOR_ABSENT) as usize;
         let (log, usual_bytes) = (self.consensus.log_mut(), self.options.log_bytes);
         log.shrink(unneeded.min(applied), 0);
+        log.shrink(only_for_absent.min(applied), absent_bytes);
         let backlog = self.transfers.backlog(if needed < applied { log.bytes() } else { 0 }, usual_bytes);
         log.shrink(backlog.map_or(applied, |backlog| backlog.after_index), usual_bytes);
         log.shrink(applied, backlog.map_or(usual_bytes, |backlog| backlog.most_bytes));

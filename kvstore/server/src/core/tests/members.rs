@@ -175,6 +175,19 @@ fn one_snapshot_is_enough_however_much_is_written_meanwhile() {
     assert!(three.machines[leader].core.consensus.log().bytes() <= LOG_BYTES, "the leader lets the entries go");
 }
 
+#[test]
+fn the_log_keeps_little_for_a_member_that_is_away() {
+    let mut three = Three::new(None);
+    let [leader, follower, away] = three.roles();
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(away)));
+    (0..20).for_each(|_| drop(three.ask(leader, write(&"x".repeat(500_000)), 9).unwrap().unwrap()));
+    three.pass(Duration::from_secs(2));
+    for at in [leader, follower] {
+        let bytes = three.machines[at].core.consensus.log().bytes();
+        assert!((3 << 20..=4 << 20).contains(&bytes), "{bytes}");
+    }
+}
+
 /// etcd-io/etcd#3068. Regression: one full disk stopped all writes, until somebody disarmed the alarm.
 #[test]
 fn writes_are_refused_only_while_no_majority_has_room() {
