@@ -187,6 +187,21 @@ fn scheduled_snapshots_are_whole_and_the_newest_are_kept() {
         assert!(began.elapsed() < Duration::from_secs(20), "{:?}", names());
         std::thread::sleep(Duration::from_millis(50));
     }
+    // Regression: only the log told of a snapshot that was not saved.
+    let has_failed = |wanted: &str| {
+        wait_until("the metric tells", START, || {
+            let page =
+                Command::new("curl").args(["-sS", "--noproxy", "*", &format!("{}/metrics", store.url)]).output()?;
+            let page = String::from_utf8(page.stdout)?;
+            ensure!(page.contains(&format!("\ncauseway_store_backup_failed {wanted}\n")), "{page}");
+            Ok(())
+        })
+    };
+    let unmounted = dir.path().join("unmounted");
+    std::fs::rename(&saved, &unmounted).unwrap();
+    has_failed("1").unwrap();
+    std::fs::rename(&unmounted, &saved).unwrap();
+    has_failed("0").unwrap();
     drop(store);
     let kept = names();
     assert!((1..=3).contains(&kept.len()), "{kept:?}");

@@ -11,6 +11,8 @@ use std::{
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
 
+use prometheus::IntGauge;
+
 use crate::{
     driver::Handle,
     private_file::{self, PrivateFile},
@@ -50,13 +52,15 @@ pub(crate) struct Schedule {
 impl Schedule {
     /// # Errors
     /// When the directory cannot be made, or the system has no more threads.
-    pub(crate) fn start(backups: Backups, handle: Handle) -> std::io::Result<Self> {
+    pub(crate) fn start(backups: Backups, handle: Handle, has_failed: IntGauge) -> std::io::Result<Self> {
         let Backups { dir, every } = backups;
         dir.prepare()?;
         let (stop, stopped) = mpsc::channel();
         let thread = std::thread::Builder::new().name("store-backups".to_owned()).spawn(move || {
             while stopped.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
-                match dir.take(&handle) {
+                let taken = dir.take(&handle);
+                has_failed.set(taken.is_err().into());
+                match taken {
                     Ok(path) => tracing::info!(path = %path.display(), "a snapshot was saved"),
                     // The next attempt may succeed. Old snapshots are removed only after a new one was saved.
                     Err(error) => tracing::error!(%error, dir = %dir.path.display(), "no snapshot could be saved"),

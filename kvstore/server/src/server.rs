@@ -202,7 +202,7 @@ impl Server {
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
             let dir = backups.dir.path.clone();
-            let begun = Schedule::start(backups, server.handle.clone());
+            let begun = Schedule::start(backups, server.handle.clone(), server.shared.metrics.backup_failed.clone());
             server.backups = Some(begun.map_err(|source| StartError::Backups { dir, source })?);
         }
         Ok(server)

@@ -49,6 +49,9 @@ groups:
     expr: histogram_quantile(0.99, rate(etcd_disk_wal_fsync_duration_seconds_bucket[5m])) > 0.5
     for: 10m
     annotations: {summary: "The disk of the store {{ $labels.instance }} takes over 0.5 s per sync"}
+  - alert: CausewayStoreBackupFails
+    expr: causeway_store_backup_failed == 1
+    annotations: {summary: "The store {{ $labels.instance }} has not saved its last scheduled snapshot"}
   - alert: CausewayOpenFiles
     expr: process_open_fds / process_max_fds > 0.8
     for: 5m
