@@ -130,6 +130,7 @@ fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
     })?;
     hosts.host("a3")?.lose()?;
     hosts.host("a2")?.fails("causeway kvstore set --key greeting --value hello")?;
+    says(hosts.host("a2")?, "causeway doctor || true", |found| found.contains("causeway recover"))?;
     follow(hosts, "After the loss of a majority")?;
     has_voters(hosts.host("a2")?, &["a2"])?;
     let a4 = hosts.host("a4")?;

@@ -229,7 +229,7 @@ pub async fn prepare_removal(layout: &Layout) -> Result<()> {
     let heirs = if is_only_voter { learners } else { voters };
     let said: Vec<String> = others.iter().map(ToString::to_string).collect();
     ensure!(
-        heirs.iter().filter(|member| member.is_well()).count() > heirs.len() / 2,
+        heirs.iter().filter(|member| member.is_in_sync()).count() > heirs.len() / 2,
         "the store would have no majority without this host's member ({})",
         said.join(", ")
     );

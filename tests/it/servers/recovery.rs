@@ -1,6 +1,6 @@
 //! `causeway recover`, and the ways back for the other servers and hosts.
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
 use super::{add_pod, begin, follow, grow, has_voters, start};
@@ -15,6 +15,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .stage("a working store", a_working_store_is_left_alone)
         .step("a closed port", a_closed_port_between_followers_is_not_ok)
         .step("closed client ports", a_majority_that_does_not_answer_here_is_left_alone)
+        .step("an alarm", an_alarm_is_not_ok)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
@@ -61,6 +62,18 @@ fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<(
     a3.run("iptables -I OUTPUT -o eth0 -p tcp --dport 2379 -j REJECT --reject-with tcp-reset")?;
     refuses(a3, "causeway recover", "this server's member has a leader")?;
     a3.run("iptables -D OUTPUT 1; causeway status --brief --wait").map(drop)
+}
+
+/// Regression: it was OK until an agent's write had failed.
+fn an_alarm_is_not_ok(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    a1.run(
+        r#"curl -sS --fail --noproxy '*' --cacert /etc/causeway/pki/ca.crt --cert /etc/causeway/pki/root.crt --key /etc/causeway/pki/root.key \
+           https://192.168.50.31:2379/v3/maintenance/alarm -d '{"action": "ACTIVATE", "alarm": "NOSPACE"}'"#,
+    )?;
+    let brief = a1.run("causeway status --brief || true")?;
+    ensure!(brief.contains("refuses writes for the alarm NOSPACE"), "{brief}");
+    a1.run("causeway kvstore alarm disarm; causeway status --brief --wait").map(drop)
 }
 
 /// Regression: a member without a leader was taken for one that does not answer. `status --brief` was OK until the agent had noticed it.

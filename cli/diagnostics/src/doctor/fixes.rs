@@ -55,6 +55,16 @@ impl Platform {
             _ if problem.ends_with("which reaches others") => {
                 "nft list ruleset    # on both machines: each member must reach the peer port of each other one".to_owned()
             }
+            _ if problem.contains("for the alarm") => {
+                "causeway kvstore alarm list    # on a server; for NOSPACE make room and run `causeway kvstore alarm disarm`, for \
+                 CORRUPT replace that member"
+                    .to_owned()
+            }
+            Self::Host if problem.ends_with("has no leader") => {
+                "causeway recover --dry-run    # on that server, if the others are lost for good; or else start them, and let them \
+                 reach its peer port"
+                    .to_owned()
+            }
             Self::Host if problem.ends_with("another store") || problem.contains("a second store") => {
                 "causeway join ADDRESS TOKEN --server    # on the servers of the store that you give up, after `systemctl stop \
                  causeway-store` there"

@@ -1,5 +1,6 @@
 //! Asks each member of a store how it is.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_client::ResponseHeader;
@@ -23,6 +24,8 @@ pub struct MemberState {
     pub progress: Progress,
     /// What it says is wrong between it and other members, as the rest of a sentence that begins with its name.
     pub warnings: Vec<String>,
+    /// Those of the whole store, such as NOSPACE. Only the leader has them.
+    pub alarms: BTreeSet<String>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,8 +43,8 @@ pub enum Progress {
     Unknown,
 }
 
-/// The members by name, or by URL if none lists them within `limit`. None if the store has only one, and neither
-/// that nor this client finds a second store.
+/// The members by name, or by URL if none lists them within `limit`. None if the store has only one, without
+/// an alarm, and neither that nor this client finds a second store.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
     // The member that a client would choose may take connections and answer nothing.
     let mut sources = vec![config.clone()];
@@ -59,6 +62,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         is_leader: false,
         progress: Progress::Silent,
         warnings: Vec::new(),
+        alarms: BTreeSet::new(),
     };
     let list = match timeout(limit, select_ok(listings)).await {
         Ok(Ok((list, _))) => list,
@@ -83,7 +87,8 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         .filter_map(|(place, status)| Some((place, status?)))
         .partition(|(_, status)| store_of(status.header()) == store_of(list.header()));
     let answers: Vec<_> = answers.into_iter().map(|(_, status)| status).collect();
-    if members.len() < 2 && strangers.is_empty() && answers.iter().all(|status| warnings(status).is_empty()) {
+    let is_quiet = |status| warnings(status).is_empty() && alarms(status).is_empty();
+    if members.len() < 2 && strangers.is_empty() && answers.iter().all(is_quiet) {
         return Vec::new();
     }
     let answer_of = |id| answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == id));
@@ -94,6 +99,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         is_learner: member.is_learner(),
         is_leader: leader == Some(member.id()),
         warnings: answer_of(member.id()).map(warnings).unwrap_or_default(),
+        alarms: answer_of(member.id()).filter(|_| leader == Some(member.id())).map(alarms).unwrap_or_default(),
         progress: match answer_of(member.id()) {
             Some(status) if status.errors().iter().any(|error| error == FULL_DISK) => Progress::FullDisk,
             Some(status) if status.leader() == 0 => Progress::NoLeader,
@@ -105,7 +111,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let stranger = |(place, _): &(&EtcdConfig, _)| {
         let alias = place.cilium_host_aliases.iter().flat_map(|alias| &alias.ips).next();
         let name = alias.map_or_else(|| place.endpoints.concat(), ToString::to_string);
-        MemberState { name, is_learner: false, is_leader: false, progress: Progress::OtherStore, warnings: Vec::new() }
+        MemberState { progress: Progress::OtherStore, ..silent(&name) }
     };
     let mut states: Vec<_> = members.iter().map(state).chain(strangers.iter().map(stranger)).collect();
     states.sort_by(|a, b| a.name.cmp(&b.name));
@@ -114,6 +120,12 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
 
 fn warnings(status: &etcd_client::StatusResponse) -> Vec<String> {
     status.errors().iter().filter_map(|error| error.strip_prefix(ABOUT_OTHERS)).map(str::to_owned).collect()
+}
+
+/// etcd writes each as `memberID:7 alarm:NOSPACE `.
+fn alarms(status: &etcd_client::StatusResponse) -> BTreeSet<String> {
+    let words = status.errors().iter().flat_map(|error| error.split_whitespace());
+    words.filter_map(|word| word.strip_prefix("alarm:")).map(str::to_owned).collect()
 }
 
 /// The configuration for one address of an endpoint.
@@ -132,8 +144,12 @@ pub(super) fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> Etc
 // === impl MemberState ===
 
 impl MemberState {
-    /// A follower of a busy store is always a few entries behind. etcd refuses requests from 5,000 on.
     pub fn is_well(&self) -> bool {
+        self.is_in_sync() && self.alarms.is_empty()
+    }
+
+    /// A follower of a busy store is always a few entries behind. etcd refuses requests from 5,000 on.
+    pub fn is_in_sync(&self) -> bool {
         self.warnings.is_empty() && matches!(self.progress, Progress::Behind(..5_000) | Progress::Unknown)
     }
 }
@@ -147,6 +163,10 @@ impl std::fmt::Display for MemberState {
             Progress::FullDisk => f.write_str("has a full disk"),
             Progress::NoLeader => f.write_str("has no leader"),
             _ if !self.warnings.is_empty() => f.write_str(&self.warnings.join(", and ")),
+            _ if !self.alarms.is_empty() => {
+                let alarms: Vec<&str> = self.alarms.iter().map(String::as_str).collect();
+                write!(f, "leads, and refuses writes for the alarm {}", alarms.join(" and "))
+            }
             _ if self.is_leader => f.write_str("leads"),
             Progress::Unknown => f.write_str("is not among the endpoints"),
             Progress::Behind(0) => f.write_str("is in sync"),
