@@ -67,9 +67,11 @@ fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<(
 /// Regression: it was OK until an agent's write had failed.
 fn an_alarm_is_not_ok(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
+    // No command raises one: these are the bytes of an `AlarmRequest` that activates NOSPACE.
     a1.run(
-        r#"curl -sS --fail --noproxy '*' --cacert /etc/causeway/pki/ca.crt --cert /etc/causeway/pki/root.crt --key /etc/causeway/pki/root.key \
-           https://192.168.50.31:2379/v3/maintenance/alarm -d '{"action": "ACTIVATE", "alarm": "NOSPACE"}'"#,
+        r"cd /etc/causeway/pki; printf '\0\0\0\0\4\10\1\30\1' |
+          curl -sS --fail --http2 --noproxy '*' --cacert ca.crt --cert root.crt --key root.key -o /dev/null --data-binary @- \
+            -H 'content-type: application/grpc' https://192.168.50.31:2379/etcdserverpb.Maintenance/Alarm",
     )?;
     let brief = a1.run("causeway status --brief || true")?;
     ensure!(brief.contains("refuses writes for the alarm NOSPACE"), "{brief}");
