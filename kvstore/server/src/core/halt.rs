@@ -32,6 +32,12 @@ pub(crate) enum Halt {
     )]
     ForgottenMembers { member: u64, witness: u64 },
     #[error(
+        "this member has lost data: it is the only voter that it knows, and member {witness:x} has writes that it lacks. If the \
+         others have no leader, start one with --force-new-cluster. Then remove member {member:x} from the cluster, add it as a \
+         new one, and empty its data directory"
+    )]
+    OnlyVoterForgot { member: u64, witness: u64 },
+    #[error(
         "this member has writes that its leader {leader:x} lacks: a majority of the members was started with older or empty \
          disks, and has gone on without them. To keep those writes, stop all others and start this one with \
          --force-new-cluster. To give them up, remove member {member:x} from the cluster, add it as a new one, and empty \
@@ -58,6 +64,7 @@ impl Halt {
             Self::Removed
                 | Self::LostData { .. }
                 | Self::ForgottenMembers { .. }
+                | Self::OnlyVoterForgot { .. }
                 | Self::OtherHistory { .. }
                 | Self::Replaced { .. }
                 | Self::RecoveredAgain { .. }

@@ -2,7 +2,8 @@
 //!
 //! raft trusts that an index and a term name one entry. That fails once a majority has forgotten votes and entries, as with old or empty
 //! disks: they elect a leader that lacks what a third member has committed, even in a term that was used before. So each message says where
-//! its sender stands. Members of different histories ignore each other, and the one that has no majority stops.
+//! its sender stands. Members of different histories ignore each other, and the one that has no majority stops. An only voter always has
+//! one, but then it is the one that has forgotten.
 
 use prost::Message;
 
@@ -47,6 +48,8 @@ pub(crate) struct Tip {
     /// Its last term that has a mark.
     #[prost(message, optional, tag = "6")]
     marked: Option<Term>,
+    #[prost(bool, tag = "7")]
+    is_only_voter: bool,
 }
 
 // === impl History ===
@@ -88,6 +91,7 @@ impl Core {
             applied: self.state.applied,
             applied_term: self.state.applied_term,
             marked: self.state.history.terms.iter().rfind(|term| term.mark != 0).copied(),
+            is_only_voter: self.is_only_voter(),
         }
     }
 
@@ -107,6 +111,15 @@ impl Core {
         self.consensus.is_leader() && tip.term <= self.consensus.term() && in_log != Some(tip.applied_term)
     }
 
+    /// Stops an only voter that lacks what a member has applied, which is not removed: its disk is a copy, maybe from before there were more.
+    pub(super) fn check_only_voter(&mut self, witness: u64, tip: &Tip) {
+        // Until then its log may hold a promotion that the others have applied.
+        let is_settled = self.is_only_voter() && self.consensus.can_change_members();
+        if is_settled && (tip.applied > self.consensus.last_index() || self.differs_from(tip)) {
+            self.stopped.get_or_insert(Halt::OnlyVoterForgot { member: self.state.member, witness });
+        }
+    }
+
     /// Takes the tip of a member that has another history.
     pub(super) fn handle_other_history(&mut self, from: u64, tip: &Tip) {
         if tip.leads {
@@ -116,9 +129,14 @@ impl Core {
 
     /// Stops for the leader of another history, unless the own one has a leader too. Of those two, one will miss its quorum soon.
     pub(super) fn give_way_to(&mut self, leader: u64) {
-        if [0, leader].contains(&self.consensus.leader()) {
+        let will_stop = self.peers.tip_of(leader).is_some_and(|tip| tip.is_only_voter);
+        if !will_stop && [0, leader].contains(&self.consensus.leader()) {
             self.stopped = Some(Halt::OtherHistory { member: self.state.member, leader });
         }
+    }
+
+    fn is_only_voter(&self) -> bool {
+        self.state.members.voters().eq([self.state.member])
     }
 
     /// The key for tokens is random, and the first thing that founders agree on.

@@ -53,6 +53,10 @@ impl Peers {
         self.rows.get(&id).is_some_and(|peer| peer.lacks_room)
     }
 
+    pub(super) fn tip_of(&self, id: u64) -> Option<&Tip> {
+        self.rows.get(&id)?.tip.as_ref()
+    }
+
     pub(super) fn has_outgoing(&self) -> bool {
         !self.outgoing.is_empty()
     }
@@ -141,6 +145,12 @@ impl Core {
             return None;
         }
         self.peers.rows.entry(from).or_default().tip = tip;
+        if let Some(tip) = &tip {
+            self.check_only_voter(from, tip);
+        }
+        if self.stopped.is_some() {
+            return None;
+        }
         if let Some(tip) = tip.filter(|tip| self.differs_from(tip)) {
             self.handle_other_history(from, &tip);
             return None;
@@ -169,8 +179,7 @@ impl Core {
     pub(super) fn envelope(&self, to: u64, body: Body) -> Envelope {
         let (sender_has, receiver_had) = (self.consensus.progress(), self.known_progress(to));
         // Judged again, because this member may have applied more since. A read index must not reach another history.
-        let its_tip = self.peers.rows.get(&to).and_then(|peer| peer.tip.as_ref());
-        let differs = self.consensus.is_leader() && its_tip.is_some_and(|tip| self.differs_from(tip));
+        let differs = self.consensus.is_leader() && self.peers.tip_of(to).is_some_and(|tip| self.differs_from(tip));
         let body = Some(if differs { Body::OtherHistory(true) } else { body });
         let (tip, lacks_room) = (Some(self.tip()), self.lacks_room);
         Envelope { from: self.state.member, to, sender_has, receiver_had, body, tip, lacks_room, hears: Vec::new() }

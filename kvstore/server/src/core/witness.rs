@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use prost::Message;
 
-use super::{Core, Halt, SecondStore};
+use super::{Core, Halt, SecondStore, history::Tip};
 
 /// Both the request and the answer.
 #[derive(Clone, PartialEq, Message)]
@@ -35,6 +35,8 @@ pub(crate) struct Witness {
     /// The clusters whose place its store has taken.
     #[prost(uint64, repeated, tag = "5")]
     replaces: Vec<u64>,
+    #[prost(message, required, tag = "6")]
+    tip: Tip,
 }
 
 impl Core {
@@ -47,6 +49,7 @@ impl Core {
             name: self.options.own.name.clone(),
             others: self.others().collect(),
             replaces: self.state.former_clusters.clone(),
+            tip: self.tip(),
         };
         Statement { witness: Some(witness), peer_urls: silent.flat_map(|member| member.peer_urls.clone()).collect() }
     }
@@ -54,10 +57,13 @@ impl Core {
     pub(super) fn hear(&mut self, witness: &Witness) {
         let (cluster, member) = (self.state.cluster, self.state.member);
         if witness.cluster == cluster {
-            if witness.others.contains(&member) && self.has_always_been_alone() {
+            if witness.member == member || self.has_removed(witness.member) {
+                return;
+            }
+            if self.has_always_been_alone() {
                 self.stopped.get_or_insert(Halt::ForgottenMembers { member, witness: witness.member });
             }
-            return;
+            return self.check_only_voter(witness.member, &witness.tip);
         }
         if !witness.replaces.contains(&cluster) {
             return;

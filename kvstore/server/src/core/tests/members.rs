@@ -300,3 +300,33 @@ fn a_replaced_store_stops_unless_a_removed_member_alone_says_so() {
     tell(&mut only.core, &later);
     assert_eq!((only.core.stopped, later.core.stopped), (Some(Halt::Replaced { at: 1, cluster: 8 }), None));
 }
+
+/// Regression: it led a second history under the same ID, and members without a leader stopped for it.
+#[test]
+fn a_copy_from_the_time_of_one_voter_stops_and_the_others_go_on() {
+    let copy = || {
+        let mut state = State::new(7, 1);
+        state.members = Members::new(vec![
+            Member { id: 1, ..Member::default() },
+            Member { id: 2, is_learner: true, ..Member::default() },
+        ]);
+        let mut copy = Machine::with(state, HardState::default(), Vec::new());
+        copy.pass(Duration::from_secs(2));
+        // More than the others have seen of it.
+        (0..100).for_each(|_| _ = copy.put("k", "v"));
+        copy
+    };
+    let mut three = Three::new(None);
+    three.change = Box::new(|_| false);
+    three.pass(Duration::from_secs(5));
+    let (second, ping) = (&mut three.machines[1], || Body::Ping(StateHash::default()));
+    assert_eq!(second.core.leader(), 0);
+    let (mut called, mut told) = (copy(), copy());
+    second.core.handle_message(second.now, called.core.envelope(2, ping()));
+    assert_eq!(second.core.stopped, None);
+    called.core.handle_message(called.now, second.core.envelope(1, ping()));
+    tell(&mut told.core, second);
+    for copy in [called, told] {
+        assert_eq!(copy.core.stopped, Some(Halt::OnlyVoterForgot { member: 1, witness: 2 }));
+    }
+}
