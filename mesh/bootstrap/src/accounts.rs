@@ -131,7 +131,7 @@ impl Accounts {
         tokio::join!(
             crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()),
             crate::servers::keep_renewing(self.pki.clone()),
-            crate::servers::keep_stopping_second_stores(self.keeper.root.clone()),
+            crate::servers::keep_stopping_second_stores(self.pki.clone(), self.keeper.root.clone()),
         );
     }
 

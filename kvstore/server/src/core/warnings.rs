@@ -24,8 +24,14 @@ pub(super) struct Warnings {
     unheard_since: BTreeMap<u64, Instant>,
     /// Those for which this has lasted longer than a start or a stop takes to get around.
     unheard: Vec<u64>,
-    /// By peer URL or a member's name, with the tick at which each was last heard of.
+    /// By a member's URL or name, with the tick at which each was last heard of.
     second_stores: BTreeMap<String, (SecondStore, u64)>,
+}
+
+impl Warnings {
+    pub(super) fn second_clusters(&self) -> impl Iterator<Item = u64> + '_ {
+        self.second_stores.values().map(|(store, _)| store.cluster)
+    }
 }
 
 impl Core {

@@ -12,7 +12,7 @@ use super::{Core, Halt, SecondStore, history::Tip};
 /// Both the request and the answer.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Statement {
-    /// `None` in a request that only asks.
+    /// `None` in a request that only asks, and from a member that stops.
     #[prost(message, optional, tag = "1")]
     pub(crate) witness: Option<Witness>,
     /// In an answer: the peer URLs of the machines that should hear it.
@@ -37,6 +37,11 @@ pub(crate) struct Witness {
     replaces: Vec<u64>,
     #[prost(message, required, tag = "6")]
     tip: Tip,
+    /// The clusters that it has found, and beside which it goes on.
+    #[prost(uint64, repeated, tag = "7")]
+    second_stores: Vec<u64>,
+    #[prost(string, repeated, tag = "8")]
+    client_urls: Vec<String>,
 }
 
 impl Core {
@@ -50,8 +55,13 @@ impl Core {
             others: self.others().collect(),
             replaces: self.state.former_clusters.clone(),
             tip: self.tip(),
+            second_stores: self.warnings.second_clusters().collect(),
+            client_urls: self.options.own.client_urls.clone(),
         };
-        Statement { witness: Some(witness), peer_urls: silent.flat_map(|member| member.peer_urls.clone()).collect() }
+        Statement {
+            witness: self.stopped.is_none().then_some(witness),
+            peer_urls: silent.flat_map(|member| member.peer_urls.clone()).collect(),
+        }
     }
 
     pub(super) fn hear(&mut self, witness: &Witness) {
@@ -65,13 +75,15 @@ impl Core {
             }
             return self.check_only_voter(witness.member, &witness.tip);
         }
-        if !witness.replaces.contains(&cluster) {
+        if witness.replaces.contains(&cluster) && !self.may_have_removed(witness) {
+            self.stopped.get_or_insert(Halt::Replaced { at: member, cluster: witness.cluster });
             return;
         }
-        if self.may_have_removed(witness) {
-            self.handle_second_store(&witness.name, Some(SecondStore { cluster: witness.cluster, is_later: false }));
-        } else {
-            self.stopped.get_or_insert(Halt::Replaced { at: member, cluster: witness.cluster });
+        let stops_on_the_answer =
+            self.state.former_clusters.contains(&witness.cluster) && !witness.second_stores.contains(&cluster);
+        if !stops_on_the_answer {
+            let place = witness.client_urls.first().unwrap_or(&witness.name);
+            self.handle_second_store(place, Some(SecondStore { cluster: witness.cluster, is_later: false }));
         }
     }
 

@@ -28,6 +28,9 @@ const ASIDE: &str = "before-";
 const STORE_IDS: &str = "store-ids";
 /// The file in `pki/` with the peer URLs of the members, a line each, so that a copy of `/etc/causeway` tells who must be stopped.
 const STORE_PEERS: &str = "store-peers";
+/// The same for the last members that were removed, whose machines may return from a copy.
+const REMOVED_PEERS: &str = "removed-peers";
+const MAX_REMOVED_PEERS: usize = 16;
 const INITIAL_CLUSTER: &str = "initial-cluster:";
 
 /// A member that answers.
@@ -142,11 +145,22 @@ pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
     Ok(text.lines().filter_map(|line| u64::from_str_radix(line.trim(), 16).ok()).collect())
 }
 
+/// The latest first.
+pub(super) fn removed_peers(pki: &Path) -> Result<Vec<String>> {
+    let text = files::read(&pki.join(REMOVED_PEERS))?.unwrap_or_default();
+    Ok(text.split_whitespace().map(str::to_owned).collect())
+}
+
 /// Notes the store's ID and its members.
 pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
     let list = store.member_list().await?;
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
-    if admits_servers(pki) && files::read(&pki.join(STORE_PEERS))?.as_ref() != Some(&peers) {
+    let before = files::read(&pki.join(STORE_PEERS))?.unwrap_or_default();
+    if admits_servers(pki) && before != peers {
+        let mut removed: Vec<String> = before.lines().map(str::to_owned).chain(removed_peers(pki)?).collect();
+        removed.retain(|url| peers.lines().all(|peer| peer != url));
+        let removed: String = removed.iter().take(MAX_REMOVED_PEERS).map(|url| format!("{url}\n")).collect();
+        files::write(&pki.join(REMOVED_PEERS), &removed, files::PUBLIC)?;
         files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
     }
     let id = list.header().context("the answer has no header")?.cluster_id();

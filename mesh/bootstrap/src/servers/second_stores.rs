@@ -4,6 +4,7 @@
 //! opened for it only later. Every server reaches the port for clients, as root.
 
 use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use anyhow::Result;
@@ -12,34 +13,39 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::ASKING;
-use super::recovery::only_at;
+use super::recovery::{only_at, removed_peers};
 use crate::first_host::host_of;
 
-const EVERY: Duration = Duration::from_secs(1);
+const EVERY: Duration = Duration::from_secs(2);
 
-/// Gives the statement of this server's member to the machines that it names. Never returns.
-pub(crate) async fn keep_stopping_second_stores(root: EtcdConfig) {
+/// Gives the statement of this server's member to the machines that it names and to those of removed members, and theirs to it. Never returns.
+pub(crate) async fn keep_stopping_second_stores(pki: PathBuf, root: EtcdConfig) {
     let own = EtcdConfig { auto_sync_interval: None, members_file: None, ..root };
     loop {
-        if let Err(error) = carry_statements(&own).await {
+        if let Err(error) = carry_statements(&pki, &own).await {
             tracing::debug!(error = format!("{error:#}"), "this server's member gives no statement");
         }
         tokio::time::sleep(EVERY).await;
     }
 }
 
-async fn carry_statements(own: &EtcdConfig) -> Result<()> {
+async fn carry_statements(pki: &Path, own: &EtcdConfig) -> Result<()> {
     let mut witness = Witness::connect(own)?;
     loop {
         let statement = timeout(ASKING, witness.exchange(Statement::default())).await??;
-        let hosts: BTreeSet<&str> = statement.peer_urls.iter().map(|url| host_of(url)).collect();
+        let removed = removed_peers(pki)?;
+        let hosts: BTreeSet<&str> = statement.peer_urls.iter().chain(&removed).map(|url| host_of(url)).collect();
         let mut telling = JoinSet::new();
         for host in hosts {
             let (mut other, statement) = (Witness::connect(&only_at(own, host))?, statement.clone());
             telling.spawn(timeout(ASKING, async move { other.exchange(statement).await }));
         }
-        // Mostly nothing runs there.
-        drop(telling.join_all().await);
+        while let Some(told) = telling.join_next().await {
+            // Mostly nothing runs there.
+            if let Ok(Ok(answer)) = told? {
+                timeout(ASKING, witness.exchange(answer)).await??;
+            }
+        }
         tokio::time::sleep(EVERY).await;
     }
 }

@@ -266,7 +266,7 @@ fn a_copy_without_a_peer_port_stops_on_the_statement_of_a_member() {
     assert_eq!(first.core.stopped, None, "it is no copy");
     let (mut copy, mut stranger) = (Machine::new(), Machine::with(State::new(8, 1), HardState::default(), Vec::new()));
     tell(&mut stranger.core, second);
-    assert_eq!(stranger.core.stopped, None);
+    assert_eq!((&stranger.core.stopped, stranger.core.status().errors.len()), (&None, 1), "neither replaces the other");
     tell(&mut copy.core, &Machine::new());
     assert_eq!(copy.core.stopped, None, "it has heard itself");
     tell(&mut copy.core, second);
@@ -297,6 +297,7 @@ fn a_replaced_store_stops_unless_a_removed_member_alone_says_so() {
 
     let (mut only, mut later) = (Machine::new(), recovered(&[9]));
     tell(&mut later.core, &only);
+    assert!(later.core.status().errors.is_empty());
     tell(&mut only.core, &later);
     assert_eq!((only.core.stopped, later.core.stopped), (Some(Halt::Replaced { at: 1, cluster: 8 }), None));
 }
