@@ -143,7 +143,7 @@ impl Server {
             if !joins && !force_new_cluster && initial_cluster.windows(2).any(|pair| pair[0].0 != pair[1].0) {
                 return Err(StartError::Alone { data_dir: config.data_dir });
             }
-            cluster_token::check(&config, state.cluster)?;
+            cluster_token::check(&config, state.cluster, &state.former_clusters)?;
         }
         let peer_listeners = peers::listen(&config, peer_tls.as_ref(), state.members.is_alone())?;
         let tls = given.or(tls::self_signed(&config, &metrics)?);

@@ -42,7 +42,11 @@ pub fn check_store_address(layout: &Layout) -> Result<()> {
 }
 
 /// The address at which this host's own store is offered, if the host does not have it.
-pub(crate) fn lost_address(layout: &Layout) -> Result<Option<Ipv4Addr>> {
+///
+/// # Errors
+///
+/// When a file or the host's addresses cannot be read.
+pub fn lost_address(layout: &Layout) -> Result<Option<Ipv4Addr>> {
     let options = files::read(&layout.store())?.unwrap_or_default();
     let url = options.lines().find_map(|line| line.strip_prefix("advertise-client-urls:"));
     let address = url.and_then(|url| host_of(url).parse::<Ipv4Addr>().ok());

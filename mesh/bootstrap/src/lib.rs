@@ -34,7 +34,7 @@ mod token;
 mod units;
 
 pub use accounts::{ChartUser, UserKeeper, Users, keep_users, revoke, share_secrets};
-pub use address_change::{check_store_address, follow_store};
+pub use address_change::{check_store_address, follow_store, lost_address};
 pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join, join_again};
 pub use cluster_options::cluster_options;
 pub use defaults::{lib_dir, remember_defaults, remembered_defaults};

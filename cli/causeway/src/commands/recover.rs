@@ -176,7 +176,7 @@ impl Recovery {
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
         let peer_urls = bootstrap::known_peer_urls(layout)?;
         // An only server that goes on where it was replaces nothing, so its store keeps its ID.
-        if peer_urls.is_empty() && matches!(source, Source::OwnData) {
+        if peer_urls.is_empty() && matches!(source, Source::OwnData) && !kvstore_server::is_retired(&data) {
             cluster_ids.clear();
         }
         let former_members = FormerMembers::with(&data, peer_urls);
@@ -185,8 +185,39 @@ impl Recovery {
         Ok(Self { data, source, cluster_ids, former_members, first_store_key, replaces_working_store })
     }
 
+    /// For an only member that moves to another address. This machine may be a copy, whose original must stop when it returns.
+    pub(super) fn of_move(layout: &Layout, options: &SetupOptions) -> Result<Option<Self>> {
+        let may_move = options.address.is_some() && options.is_only_member && layout.store().exists();
+        if !may_move || bootstrap::lost_address(layout)?.is_none() {
+            return Ok(None);
+        }
+        bootstrap::check_set_up(layout, options)?;
+        let data = super::downgrade::data_dir(layout)?;
+        if !kvstore_server::has_member(&data)? {
+            return Ok(None);
+        }
+        Ok(Some(Self {
+            former_members: FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?),
+            data,
+            source: Source::OwnData,
+            cluster_ids: bootstrap::store_ids(&layout.pki())?,
+            first_store_key: String::new(),
+            replaces_working_store: false,
+        }))
+    }
+
     /// Leaves the store stopped, unless it fails.
     pub(super) fn carry_out(self) -> Result<()> {
+        self.change_data()?;
+        eprintln!(
+            "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
+             --server`, with the token of `causeway token --server`"
+        );
+        Ok(())
+    }
+
+    /// The same without a word of other servers.
+    pub(super) fn change_data(self) -> Result<()> {
         tokio::task::block_in_place(|| {
             bootstrap::disable(UNIT)?;
             let done = match &self.source {
@@ -201,12 +232,7 @@ impl Recovery {
                 drop(bootstrap::enable(&[UNIT]));
             }
             done.with_context(|| format!("recover the store in {}", self.data.display()))
-        })?;
-        eprintln!(
-            "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
-             --server`, with the token of `causeway token --server`"
-        );
-        Ok(())
+        })
     }
 
     fn replace_data(&self, create: impl FnOnce(&Restore) -> Result<(), snapshot::SnapshotError>) -> Result<()> {

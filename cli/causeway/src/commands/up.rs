@@ -56,6 +56,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     };
     if args.force_new_cluster {
         Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out()?;
+    } else if let Some(moving) = Recovery::of_move(&layout, &options)? {
+        moving.change_data()?;
     }
     set_up(&args.host, &options).await
 }

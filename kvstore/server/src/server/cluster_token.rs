@@ -12,10 +12,13 @@ use crate::{config::Config, identity::identity, private_file::PrivateFile};
 /// The file in the data directory: the cluster's id, a space, and the token.
 const FILE: &str = "cluster-token";
 
-pub(super) fn check(config: &Config, found: u64) -> Result<(), StartError> {
+/// `former` are the IDs that it had before recoveries.
+pub(super) fn check(config: &Config, found: u64, former: &[u64]) -> Result<(), StartError> {
     let Some(token) = config.initial_cluster_token.clone() else { return Ok(()) };
     let (path, record) = (config.data_dir.join(FILE), format!("{found:x} {token}"));
-    if std::fs::read_to_string(&path).is_ok_and(|text| text == record) {
+    if std::fs::read_to_string(&path)
+        .is_ok_and(|text| text == record || former.iter().any(|id| text == format!("{id:x} {token}")))
+    {
         return Ok(());
     }
     let wanted = identity(Some(&token), &config.initial_advertise_peer_urls).cluster_id;
