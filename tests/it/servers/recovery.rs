@@ -274,6 +274,7 @@ fn an_only_server_comes_back_on_another_machine() {
         .stage("an older copy", an_older_copy_undoes_no_revocation)
         .stage("a later host", a_host_that_joined_after_the_backup_keeps_its_pods)
         .stage("no snapshot", the_store_begins_empty)
+        .stage("a second recovery", two_recovered_stores_say_so)
         .run();
 }
 
@@ -322,4 +323,13 @@ fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
     says(b1, "causeway node list", |nodes| nodes.contains("/a4"))?;
     b1.run("causeway kvstore get causeway/v1/alpha/ipam/first-store | grep ' 0$'")?;
     says(hosts.host("a4")?, &format!("{} || true", add_pod("afresh")), |added| added.contains("10.3.1."))
+}
+
+/// Regression: without peer ports, both were OK. `recover` left the member retired, and said that it was done.
+fn two_recovered_stores_say_so(hosts: &Hosts) -> Result<()> {
+    let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
+    a1.run("ip link set eth0 up; causeway recover >/dev/null")?;
+    [a1, b1]
+        .iter()
+        .try_for_each(|host| says(host, "causeway status || true", |status| status.contains("a second store")))
 }
