@@ -166,6 +166,7 @@ impl Recovery {
             Source::Snapshot(_) => objection(&members, None),
             Source::Nothing => objection(&members, Some(kept)).or(own_data(own, &data).await),
         };
+        let found = found.or_else(|| stopped_by_unknown_store(layout, &data));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
@@ -263,6 +264,15 @@ impl Recovery {
 /// The host of a member that no longer listens to this server, and so cannot be told to stop.
 fn would_go_on(members: &[Answering]) -> Option<&str> {
     members.iter().find(|member| !member.is_own && !member.knows_this_server).map(|member| member.host.as_str())
+}
+
+/// A server whose files name no others cannot ask them, but they have called it.
+fn stopped_by_unknown_store(layout: &Layout, data: &Path) -> Option<String> {
+    (!bootstrap::may_have_other_servers(layout) && kvstore_server::is_retired(data)).then(|| {
+        "a store on other servers has stopped this one's member, and may still work. To join it, run `causeway join ADDRESS TOKEN \
+         --server`"
+            .to_owned()
+    })
 }
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.
