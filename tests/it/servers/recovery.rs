@@ -328,7 +328,9 @@ fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
 /// Regression: without peer ports, both were OK. `recover` left the member retired, and said that it was done.
 fn two_recovered_stores_say_so(hosts: &Hosts) -> Result<()> {
     let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
-    refuses(a1, "ip link set eth0 up; causeway recover", "nothing is changed: a store on other servers has stopped")?;
+    let gateway = b1.run("ip route show default | cut -d' ' -f3")?;
+    a1.run(&format!("ip link set eth0 up; ip route replace default via {gateway}"))?;
+    refuses(a1, "causeway recover", "nothing is changed: a store on other servers has stopped")?;
     a1.run("causeway recover --force >/dev/null")?;
     [a1, b1]
         .iter()
