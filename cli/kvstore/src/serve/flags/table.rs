@@ -143,7 +143,7 @@ pub(in crate::serve) const FLAGS: [Flag; 136] = [
     flag("experimental-enable-lease-checkpoint-persist", "false", Accepted("leases always keep their remaining time")),
     flag("experimental-memory-mlock", "false", Alias("memory-mlock")),
     flag("experimental-snapshot-catchup-entries", "5000", Alias("snapshot-catchup-entries")),
-    flag("snapshot-catchup-entries", "5000", Honoured("at most 128 MiB of them, and only those that a member lacks")),
+    flag("snapshot-catchup-entries", "5000", Honoured("only those that a member lacks, and at most 128 MiB; for one that is away, 4 MiB or 1/64 of the data")),
     flag("experimental-stop-grpc-service-on-defrag", "false", Accepted("a defragmentation stops nothing")),
     flag("force-new-cluster", "false", Honoured("keeps the whole log, also writes whose outcome was unknown")),
     flag("unsafe-no-fsync", "false", Honoured("for tests only")),
