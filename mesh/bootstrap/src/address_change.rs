@@ -16,7 +16,7 @@ use model::NodeName;
 use netlink::Netlink;
 
 use crate::first_host::{Writer, host_of, store_certificate};
-use crate::servers::{OwnMember, authority, issue_member};
+use crate::servers::{OwnMember, authority, issue_member, note_move};
 use crate::{Address, Layout, files};
 
 /// How long the store has to answer at an address.
@@ -70,6 +70,7 @@ pub(crate) fn move_store(
         // Former members listen to a recovered one only under the name by which they know it.
         issue_member(writer, layout, new, OwnMember::read(layout)?.name.as_ref().unwrap_or(node))?;
     }
+    note_move(&layout.pki(), Move { old, new })?;
     for path in [layout.cluster(), layout.process("agent")] {
         replace(&path, &format!("ipv4-node: {old}\n"), &format!("ipv4-node: {new}\n"))?;
     }

@@ -37,6 +37,7 @@ pub(crate) use own_member::OwnMember;
 use own_member::with_name;
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
+pub(crate) use recovery::note_move;
 pub use recovery::{Answering, ask_members, known_peer_urls, original_server, rejoin, set_data_aside, store_ids};
 pub(crate) use renewal::keep_renewing;
 pub(crate) use second_stores::keep_stopping_second_stores;

@@ -28,7 +28,7 @@ const ASIDE: &str = "before-";
 const STORE_IDS: &str = "store-ids";
 /// The file in `pki/` with the peer URLs of the members, a line each, so that a copy of `/etc/causeway` tells who must be stopped.
 const STORE_PEERS: &str = "store-peers";
-/// The same for the last members that were removed, whose machines may return from a copy.
+/// The same for the last members that were removed or have moved, whose machines may return from a copy.
 const REMOVED_PEERS: &str = "removed-peers";
 const MAX_REMOVED_PEERS: usize = 16;
 const INITIAL_CLUSTER: &str = "initial-cluster:";
@@ -151,16 +151,26 @@ pub(super) fn removed_peers(pki: &Path) -> Result<Vec<String>> {
     Ok(text.split_whitespace().map(str::to_owned).collect())
 }
 
+/// Notes a member's former address outside its data directory, which may be lost later.
+pub(crate) fn note_move(pki: &Path, Move { old, new }: Move) -> Result<()> {
+    note_removed(pki, &peer_url(old), &peer_url(new))
+}
+
+/// Takes the peer URLs from before a change and after it, a line each.
+fn note_removed(pki: &Path, before: &str, after: &str) -> Result<()> {
+    let mut removed: Vec<String> = before.lines().map(str::to_owned).chain(removed_peers(pki)?).collect();
+    removed.retain(|url| after.lines().all(|peer| peer != url));
+    let removed: String = removed.iter().take(MAX_REMOVED_PEERS).map(|url| format!("{url}\n")).collect();
+    files::write(&pki.join(REMOVED_PEERS), &removed, files::PUBLIC)
+}
+
 /// Notes the store's ID and its members.
 pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
     let list = store.member_list().await?;
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
     let before = files::read(&pki.join(STORE_PEERS))?.unwrap_or_default();
     if admits_servers(pki) && before != peers {
-        let mut removed: Vec<String> = before.lines().map(str::to_owned).chain(removed_peers(pki)?).collect();
-        removed.retain(|url| peers.lines().all(|peer| peer != url));
-        let removed: String = removed.iter().take(MAX_REMOVED_PEERS).map(|url| format!("{url}\n")).collect();
-        files::write(&pki.join(REMOVED_PEERS), &removed, files::PUBLIC)?;
+        note_removed(pki, &before, &peers)?;
         files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
     }
     let id = list.header().context("the answer has no header")?.cluster_id();
