@@ -7,6 +7,7 @@ use std::time::SystemTime;
 use anyhow::Result;
 use bootstrap::{EtcdOptions, Layout, SetupOptions, Started};
 use cli_support::output::print;
+use kvstore_server::RecoverError;
 use model::{ClusterId, ClusterName, Prefix};
 
 use super::host::{self, Host};
@@ -57,7 +58,12 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     if args.force_new_cluster {
         Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out()?;
     } else if let Some(moving) = Recovery::of_move(&layout, &options)? {
-        moving.change_data()?;
+        match moving.change_data() {
+            Err(error) if matches!(error.downcast_ref(), Some(RecoverError::Locked(_))) => eprintln!(
+                "the store was started by hand and still runs, so it keeps its ID: if this machine is a copy, keep the original off"
+            ),
+            changed => changed?,
+        }
     }
     set_up(&args.host, &options).await
 }
