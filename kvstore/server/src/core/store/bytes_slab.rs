@@ -19,6 +19,9 @@ const FINE: usize = 256;
 const LARGEST: usize = 32 << 10;
 /// Large enough for many small slots, and small enough that a class with a single piece costs little.
 const CHUNK: usize = 64 << 10;
+/// All sizes are multiples of this.
+const GRAIN: usize = 16;
+const GRAINS_PER_CHUNK: usize = CHUNK / GRAIN;
 const CLASS_SHIFT: u32 = 56;
 const LEN_SHIFT: u32 = 40;
 const FLAG_SHIFT: u32 = 38;
@@ -27,9 +30,9 @@ const OWN: u8 = u8::MAX;
 #[derive(Debug)]
 struct Class {
     size: usize,
-    per_chunk: usize,
     chunks: Vec<Box<[u8]>>,
-    used: usize,
+    /// The first slot that has never been used.
+    unused: u64,
     free: Vec<u64>,
 }
 
@@ -45,11 +48,10 @@ pub(crate) struct BytesSlab {
 impl BytesSlab {
     pub(crate) fn new() -> Self {
         let mut classes = Vec::new();
-        let mut size = 16;
+        let mut size = GRAIN;
         while size <= LARGEST {
-            let per_chunk = (CHUNK / size).max(1);
-            classes.push(Class { size, per_chunk, chunks: Vec::new(), used: 0, free: Vec::new() });
-            size += if size < FINE { 16 } else { (size / 8).next_multiple_of(16) };
+            classes.push(Class { size, chunks: Vec::new(), unused: 0, free: Vec::new() });
+            size += if size < FINE { GRAIN } else { (size / 8).next_multiple_of(GRAIN) };
         }
         Self { classes, own: Vec::new(), own_free: Vec::new() }
     }
@@ -83,9 +85,8 @@ impl BytesSlab {
         if class == OWN {
             return &self.own[slot as usize];
         }
-        let class = &self.classes[usize::from(class)];
-        let start = slot as usize % class.per_chunk * class.size;
-        &class.chunks[slot as usize / class.per_chunk][start..start + handle.len()]
+        let (chunk, start) = locate(slot);
+        &self.classes[usize::from(class)].chunks[chunk][start..start + handle.len()]
     }
 
     pub(crate) fn remove(&mut self, handle: Handle) {
@@ -114,16 +115,26 @@ impl BytesSlab {
 
 impl Class {
     fn take(&mut self) -> (u64, &mut [u8]) {
-        let slot = self.free.pop().unwrap_or_else(|| {
-            if self.used == self.chunks.len() * self.per_chunk {
-                self.chunks.push(vec![0; self.size * self.per_chunk].into());
-            }
-            self.used += 1;
-            self.used as u64 - 1
-        });
-        let start = slot as usize % self.per_chunk * self.size;
-        (slot, &mut self.chunks[slot as usize / self.per_chunk][start..start + self.size])
+        let slot = self.free.pop().unwrap_or_else(|| self.take_unused());
+        let (chunk, start) = locate(slot);
+        (slot, &mut self.chunks[chunk][start..start + self.size])
     }
+
+    fn take_unused(&mut self) -> u64 {
+        let (chunk, start) = locate(self.unused);
+        if self.chunks.get(chunk).is_none_or(|chunk| start + self.size > chunk.len()) {
+            self.unused = (self.chunks.len() * GRAINS_PER_CHUNK) as u64;
+            self.chunks.push(vec![0; CHUNK / self.size * self.size].into());
+        }
+        let slot = self.unused;
+        self.unused += (self.size / GRAIN) as u64;
+        slot
+    }
+}
+
+/// The chunk of a slot, and its first byte there. Slots count grains, so that this needs no division: every comparison of keys calls it.
+fn locate(slot: u64) -> (usize, usize) {
+    (slot as usize / GRAINS_PER_CHUNK, slot as usize % GRAINS_PER_CHUNK * GRAIN)
 }
 
 // === impl Handle ===
@@ -155,7 +166,10 @@ mod tests {
     fn every_length_comes_back_and_freed_slots_are_reused() {
         let mut slab = BytesSlab::new();
         let piece = |len: usize| (0..len).map(|i| (i * 7 + len) as u8).collect::<Vec<_>>();
-        let lengths: Vec<usize> = (0..700).chain([4096, 32 << 10, (32 << 10) + 1, 1 << 20]).collect();
+        // The repeated ones fill several chunks, exactly and with a rest.
+        let repeated = [256, 4096].into_iter().cycle().take(1_200);
+        let lengths: Vec<usize> = (0..700).chain(repeated).chain([32 << 10, (32 << 10) + 1, 1 << 20]).collect();
+        let mut unused = Vec::new();
         for _ in 0..2 {
             let mut insert = |len: usize| {
                 let piece = piece(len);
@@ -167,9 +181,10 @@ mod tests {
                 assert_eq!(slab.get(*handle), piece(*len), "length {len}");
             }
             handles.into_iter().for_each(|handle| slab.remove(handle));
+            unused.push(Vec::from_iter(slab.classes.iter().map(|class| class.unused)));
         }
         assert_eq!(slab.own.len(), slab.own_free.len());
         assert!(!slab.own.is_empty(), "the largest have allocations of their own");
-        assert!(slab.classes.iter().all(|class| class.used == class.free.len()));
+        assert_eq!(unused[0], unused[1], "the second round has taken new slots");
     }
 }
