@@ -7,7 +7,7 @@ use std::time::Instant;
 
 use prost::Message;
 
-use super::{Core, Halt, SecondStore, history::Tip};
+use super::{Core, Halt, SecondStore, history::Tip, members::Member};
 
 /// Both the request and the answer.
 #[derive(Clone, PartialEq, Message)]
@@ -90,7 +90,10 @@ impl Core {
     /// A removed member's data may be months old. Its recovery holds only once other servers have joined it.
     fn may_have_removed(&self, witness: &Witness) -> bool {
         let members = &self.state.members;
-        let is_member = members.rows.iter().any(|row| row.id == witness.member || row.name == witness.name);
+        // An image from before there were other members has no name, but runs at its member's address.
+        let is_at = |row: &Member| row.client_urls.iter().any(|url| witness.client_urls.contains(url));
+        let is_member =
+            members.rows.iter().any(|row| row.id == witness.member || row.name == witness.name || is_at(row));
         witness.others.is_empty() && !is_member && !members.removed.is_empty()
     }
 }
