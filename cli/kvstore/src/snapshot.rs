@@ -148,6 +148,11 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
                     "note: if this server's store starts on it, the other members stop, and their later writes are lost. They come \
                      back by `causeway join ADDRESS TOKEN --server`"
                 );
+            } else {
+                eprintln!(
+                    "note: if it starts at the peer URL of a former member, the other members stop, and their later writes are lost. \
+                     Those of etcd, or of a snapshot of 0.3.0 or before, go on: stop them first"
+                );
             }
             done
         }

@@ -69,7 +69,7 @@ pub(crate) use audit::Audit;
 pub(crate) use auth::{Auth, Caller, Proof};
 pub(crate) use encode::varint;
 pub(crate) use failure::Failure;
-pub(crate) use halt::Halt;
+pub(crate) use halt::{HAS_OWN_WRITES, Halt};
 pub(crate) use leases::MIN_TTL_SECS;
 pub(crate) use options::Options;
 pub(crate) use request::{LeaseCall, Read, Request, StreamRequest};
@@ -144,6 +144,7 @@ pub(crate) struct Core {
     /// The request ID of the last change of the NOSPACE alarm that this member proposed.
     space_alarm: Option<u64>,
     lacks_room: bool,
+    has_lost_files: bool,
     /// Voters whose disk is full, or was when their alarm was raised.
     were_full: BTreeSet<u64>,
     warnings: warnings::Warnings,
@@ -196,6 +197,7 @@ impl Core {
             snapshotting: false,
             space_alarm: None,
             lacks_room: false,
+            has_lost_files: false,
             were_full: BTreeSet::new(),
             warnings: warnings::Warnings::default(),
             answers: Vec::new(),

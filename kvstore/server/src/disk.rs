@@ -50,3 +50,8 @@ impl std::fmt::Display for Identity {
         write!(f, "cluster {:x}, member {:x}", self.cluster_id, self.member_id)
     }
 }
+
+/// Whether this is the name of a segment or of a finished checkpoint.
+pub(crate) fn holds_data(name: &str) -> bool {
+    Wal::is_segment(name) || checkpoint::index_of(name).is_some()
+}

@@ -49,7 +49,10 @@ pub(crate) use handle::Handle;
 pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
 pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
-pub use recover::{RecoverError, StoredMember, force_new_cluster, has_member, inspect, is_retired, stored_member_id};
+pub use recover::{
+    RecoverError, StoredMember, force_new_cluster, has_member, has_writes_that_others_lack, inspect, is_retired,
+    stored_member_id,
+};
 pub(crate) use shared_core::SharedCore;
 
 /// Time between two tries whether a full disk has room again.
@@ -220,7 +223,11 @@ impl Driver {
             if error.is_full() {
                 locked.report_full_disk();
             }
-        } else if locked.core.lacks_room() && !self.checkpoints.lacks_room() && self.finds_room(locked) {
+        } else if locked.core.lacks_room()
+            && !locked.core.has_lost_files()
+            && !self.checkpoints.lacks_room()
+            && self.finds_room(locked)
+        {
             tracing::info!("the disk has room again");
             locked.core.report_room();
         }

@@ -45,6 +45,9 @@ const FINISHED_COMPACTION: &[u8] = b"finishedCompactRev";
 const SCHEDULED_COMPACTION: &[u8] = b"scheduledCompactRev";
 const TERM: &[u8] = b"term";
 
+/// A field that we add to the member's JSON. etcd skips it, and its restore drops the member.
+const STORE_IDS: &str = "causewayStoreIDs";
+
 /// A lease as etcd stores it.
 #[derive(Clone, PartialEq, Message)]
 struct LeaseRow {

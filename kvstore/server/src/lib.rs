@@ -39,11 +39,11 @@ mod version;
 pub use backups::{BackupDir, Backups};
 pub use config::{Config, PeerTls, Replication, TlsSource, peer_address};
 pub use driver::{
-    AutoCompaction, RecoverError, Stopped, StoredMember, force_new_cluster, has_member, inspect, is_retired,
-    stored_member_id,
+    AutoCompaction, RecoverError, Stopped, StoredMember, force_new_cluster, has_member, has_writes_that_others_lack,
+    inspect, is_retired, stored_member_id,
 };
 pub use edge::{ClientOptions, ListenError, SideProtocol, TlsConfig, TlsError, TlsVersion};
 pub use server::{Server, StartError};
 pub use tokens::TokenError;
-pub use transport::FormerMembers;
+pub use transport::{FormerMembers, View, ask_at_peer_ports};
 pub use version::ETCD_VERSION;

@@ -1,7 +1,8 @@
 //! Starts and stops a store: its threads, sockets and scheduled backups.
 
 mod cluster_token;
-mod former_members;
+mod forced;
+mod lost_files;
 mod new_member;
 mod peers;
 mod tls;
@@ -53,7 +54,8 @@ pub enum StartError {
     OtherCluster { data_dir: PathBuf, token: String, found: u64, wanted: u64 },
     #[error(
         "{} holds a store of one member, so it would not join the others of --initial-cluster: restore a snapshot on one machine \
-         only, start it with only itself in --initial-cluster, and add the others with `causeway kvstore member add`",
+         only, start it with only itself in --initial-cluster, and add the others with `causeway kvstore member add`. Former \
+         members that still run then stop, and their later writes are lost",
         data_dir.display()
     )]
     Alone { data_dir: PathBuf },
@@ -82,6 +84,7 @@ pub struct Server {
     election: Duration,
     workers: Workers,
     backups: Option<Schedule>,
+    _files: lost_files::Watcher,
     urls: Vec<String>,
     shared: Arc<SharedState>,
 }
@@ -122,24 +125,23 @@ impl Server {
         let given = tls::from_files(&config, &metrics)?;
         let peer_tls = peers::tls(&config, &metrics)?;
         let dialer = Dialer::new(config.replication.tls.as_ref()).map_err(StartError::PeerClient)?;
-        let (options, force_new_cluster) = (peers::options(&config), config.replication.force_new_cluster);
+        let options = peers::options(&config);
+        let is_forced = forced::is_due(&config);
         let election = options.election();
-        let check = |state: &State| former_members::refuse_while_working(&dialer, state);
-        let setup = Setup {
-            wal,
-            limits,
-            options,
-            force_new_cluster: force_new_cluster.then_some(&check),
-            seed: rand::random(),
-        };
+        let check = |state: &State| forced::prepare(&dialer, &config.data_dir, state);
+        let setup =
+            Setup { wal, limits, options, force_new_cluster: is_forced.then_some(&check), seed: rand::random() };
         new_member::check(&config)?;
         let fresh = || new_member::new_member(&config, &dialer);
         let mut recovered = recover(Instant::now(), (Arc::new(RealFiles), &config.data_dir), setup, fresh)?;
+        if is_forced {
+            forced::note_done(&config.data_dir).map_err(|error| RecoverError::Disk(Box::new(error)))?;
+        }
         let state = recovered.core.state();
         let identity = Identity { cluster_id: state.cluster, member_id: state.member };
         if !state.members.has_list() {
             // etcd's way to restore, the same snapshot on every machine, would make a cluster of each.
-            let Replication { initial_cluster, joins, .. } = &config.replication;
+            let Replication { initial_cluster, joins, force_new_cluster, .. } = &config.replication;
             if !joins && !force_new_cluster && initial_cluster.windows(2).any(|pair| pair[0].0 != pair[1].0) {
                 return Err(StartError::Alone { data_dir: config.data_dir });
             }
@@ -175,6 +177,7 @@ impl Server {
             Arc::new(shared.with_auth(tokens, Passwords::new(config.bcrypt_cost)).with_clients(config.clients.clone()));
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());
         let handle = driver.handle();
+        let files = lost_files::Watcher::start(&config.data_dir, handle.clone()).map_err(StartError::Thread)?;
         let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
         let peer_urls = config.initial_advertise_peer_urls.clone();
         let names_members = config.replication.tls.as_ref().is_some_and(crate::PeerTls::names_members);
@@ -196,8 +199,18 @@ impl Server {
             .map_err(StartError::Thread)?;
         let client = ClientContext::new(handle.clone(), shared.clone());
         let workers = Workers::new(tasks);
-        let mut server =
-            Self { opened, handle, driver: Some(driver), transport, election, workers, backups: None, urls, shared };
+        let mut server = Self {
+            opened,
+            handle,
+            driver: Some(driver),
+            transport,
+            election,
+            workers,
+            backups: None,
+            _files: files,
+            urls,
+            shared,
+        };
         server.wait_for_leader()?;
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {

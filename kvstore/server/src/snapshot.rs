@@ -6,6 +6,7 @@ mod source;
 mod tests;
 
 use std::{
+    collections::BTreeSet,
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
@@ -53,7 +54,7 @@ pub struct Restore {
     pub mark_compacted: bool,
     /// Accepts a database whose checksum is missing or wrong.
     pub skip_hash_check: bool,
-    /// The IDs of clusters whose members stop when they find the restored one in the place of one of theirs.
+    /// The IDs of clusters whose members stop when they find the restored one in the place of one of theirs. The snapshot may name more.
     pub former_clusters: Vec<u64>,
 }
 
@@ -128,9 +129,12 @@ pub fn restore_empty(to: &Restore, key: &str, value: &str) -> Result<(), Snapsho
 fn create_member(state: &mut State, to: &Restore) -> Result<(), SnapshotError> {
     let Identity { cluster_id, member_id } =
         identity(to.initial_cluster_token.as_deref(), &to.initial_advertise_peer_urls);
+    let replaced = state.former_clusters.iter().chain(&to.former_clusters).chain([&state.cluster]);
+    // With a token, the new ID may be an earlier one.
+    let replaced: BTreeSet<u64> = replaced.copied().filter(|id| ![0, cluster_id].contains(id)).collect();
+    state.former_clusters = replaced.into_iter().collect();
     (state.cluster, state.member) = (cluster_id, member_id);
     (state.applied, state.applied_term) = FIRST;
-    state.former_clusters.clone_from(&to.former_clusters);
     // Alarms belong to members that no longer exist.
     state.alarms.clear();
 

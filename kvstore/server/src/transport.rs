@@ -14,6 +14,7 @@ mod incoming;
 mod link;
 mod senders;
 mod snapshots;
+mod views;
 
 use std::{
     collections::HashMap,
@@ -29,16 +30,18 @@ use runtime::Tasks;
 use tokio::sync::{SetOnce, mpsc};
 
 use crate::{
-    core::{Transfer, members::Member, message::Envelope},
+    core::{SecondStore, Transfer, members::Member, message::Envelope},
     disk::Identity,
     driver::{Handle, SnapshotInbox},
     edge::Listener,
 };
-use frames::{Hello, Purpose, Replaced, Welcome};
+use frames::{Hello, Purpose, Refusal, Welcome};
 use link::Link;
 
-pub(crate) use dial::{Dialer, View, ask_for_members, ask_for_view};
+pub(crate) use dial::Dialer;
 pub use former::FormerMembers;
+pub use views::{View, ask_at_peer_ports};
+pub(crate) use views::{ask_for_members, ask_for_views};
 
 /// A connection, or a write on one, that takes longer has failed.
 const PATIENCE: Duration = Duration::from_secs(5);
@@ -156,14 +159,24 @@ impl Network {
                     return Ok(connection);
                 }
                 Err(error) => {
-                    if let Some(Replaced(successor)) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
-                        self.handle.replaced(to, *successor);
+                    if let Some(refusal) = error.get_ref().and_then(|cause| cause.downcast_ref()) {
+                        self.heed(to, &url, refusal);
                     }
                     failed = io::Error::new(error.kind(), format!("{url}: {error}"));
                 }
             }
         }
         Err(failed)
+    }
+
+    /// Takes the refusal of whatever answers at a member's URL.
+    fn heed(&self, member: u64, url: &str, refusal: &Refusal) {
+        let cluster = refusal.cluster;
+        if refusal.replaces {
+            self.handle.replaced(member, cluster);
+        } else if refusal.has_leader && cluster != self.options.identity.cluster_id {
+            self.handle.found_at(url, Some(SecondStore { cluster, is_later: false }));
+        }
     }
 
     fn may_warn(&self) -> bool {

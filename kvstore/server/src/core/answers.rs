@@ -55,8 +55,12 @@ impl Core {
 
     pub(super) fn status(&self) -> pb::StatusResponse {
         let no_leader = (self.leader() == 0).then(|| Failure::NoLeader.to_string());
-        // The only member has an alarm for it.
-        let no_room = (self.lacks_room && !self.state.members.is_alone()).then(|| "its disk is full".to_owned());
+        let no_room = if self.has_lost_files {
+            Some("it has lost its files, and has the data only until it stops".to_owned())
+        } else {
+            // The only member has an alarm for it.
+            (self.lacks_room && !self.state.members.is_alone()).then(|| "its disk is full".to_owned())
+        };
         let errors = self.state.alarms.iter().map(|(kind, member)| {
             let name = pb::AlarmType::try_from(*kind).map_or("UNKNOWN", |alarm| alarm.as_str_name());
             // Same text as protobuf's text format, which omits a member ID of 0.

@@ -14,6 +14,16 @@ impl Core {
         if self.state.members.is_alone() { self.raise_no_space(now, self.state.member) } else { self.share_room(now) }
     }
 
+    /// What this member writes will not be there at its next start, so it counts as one without room for as long as it runs.
+    pub(crate) fn report_lost_files(&mut self, now: Instant) {
+        self.has_lost_files = true;
+        self.report_full_disk(now);
+    }
+
+    pub(crate) fn has_lost_files(&self) -> bool {
+        self.has_lost_files
+    }
+
     pub(crate) fn report_room(&mut self) {
         self.lacks_room = false;
     }

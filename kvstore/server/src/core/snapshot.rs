@@ -15,6 +15,8 @@ pub(crate) struct SnapshotMeta {
     pub(crate) leases: Vec<(i64, i64)>,
     pub(crate) alarms: Vec<(i32, u64)>,
     pub(crate) auth: Auth,
+    /// The store's ID, after those of the stores that it has replaced.
+    pub(crate) store_ids: Vec<u64>,
 }
 
 // === impl SnapshotMeta ===
@@ -29,6 +31,7 @@ impl SnapshotMeta {
             leases: state.leases.rows().collect(),
             alarms: state.alarms.iter().copied().collect(),
             auth: state.auth.clone(),
+            store_ids: state.former_clusters.iter().copied().chain([state.cluster]).collect(),
         }
     }
 

@@ -181,7 +181,7 @@ fn file_name(index: u64) -> String {
     format!("{index:016x}{SUFFIX}")
 }
 
-fn index_of(name: &str) -> Option<u64> {
+pub(super) fn index_of(name: &str) -> Option<u64> {
     let digits = name.strip_suffix(SUFFIX).filter(|digits| digits.len() == 16)?;
     u64::from_str_radix(digits, 16).ok()
 }

@@ -161,7 +161,11 @@ impl Wal {
     /// Whether `dir` has a log.
     pub(crate) fn exists(files: &SharedFiles, dir: &Path) -> Result<bool, DiskError> {
         let names = files.list(dir).map_err(DiskError::io("list", dir))?;
-        Ok(names.iter().any(|name| SegmentName::parse(name).is_some()))
+        Ok(names.iter().any(|name| Self::is_segment(name)))
+    }
+
+    pub(super) fn is_segment(name: &str) -> bool {
+        SegmentName::parse(name).is_some()
     }
 
     /// The owner of a log that is not open.

@@ -75,6 +75,13 @@ impl Handle {
         self.shared_core.stop();
     }
 
+    pub(crate) fn report_lost_files(&self) {
+        let mut locked = self.shared_core.lock();
+        let now = locked.now();
+        locked.core.report_lost_files(now);
+        self.shared_core.wake_driver(locked);
+    }
+
     /// False while the only voter has not applied all of its log. With other voters nobody can tell when that will be.
     pub(crate) fn has_started(&self) -> bool {
         let core = &self.shared_core.lock().core;
@@ -129,6 +136,10 @@ impl Handle {
 
     pub(crate) fn leader(&self) -> u64 {
         self.shared_core.lock().core.leader()
+    }
+
+    pub(crate) fn revision(&self) -> i64 {
+        self.shared_core.lock().core.state().store.revision()
     }
 
     /// The clusters whose place this one has taken.

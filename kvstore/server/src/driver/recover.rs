@@ -7,7 +7,7 @@ use raft::eraftpb::{Entry, HardState};
 use super::Checkpoints;
 use crate::{
     core::{
-        Core, Limits, Options, apply_alone,
+        Core, HAS_OWN_WRITES, Limits, Options, apply_alone,
         checkpoint::{self, CheckpointError, Checkpointer},
         members::Members,
         raft_log::RaftLog,
@@ -77,6 +77,11 @@ pub enum RecoverError {
          without this one. Start it without that flag, or stop the other members first to give up their writes"
     )]
     StillWorks { member: u64 },
+    #[error(
+        "--force-new-cluster is refused, and nothing is changed: member {member:x} has later writes than this one. Give the flag to \
+         that one, or stop it first to give up those writes"
+    )]
+    LaterWrites { member: u64 },
     #[error("the other members cannot be asked")]
     Ask(#[source] std::io::Error),
 }
@@ -176,6 +181,11 @@ pub fn stored_member_id(data_dir: &Path) -> Result<u64, RecoverError> {
 /// Whether a directory has the data of a member that must never run again.
 pub fn is_retired(data_dir: &Path) -> bool {
     data_dir.join(disk::RETIRED).exists()
+}
+
+/// Whether its member has stopped with acknowledged writes that the others have forgotten. Nobody has agreed to lose those.
+pub fn has_writes_that_others_lack(data_dir: &Path) -> bool {
+    std::fs::read_to_string(data_dir.join(disk::RETIRED)).is_ok_and(|reason| reason.starts_with(HAS_OWN_WRITES))
 }
 
 /// Writes a checkpoint at once. `identity` is that of the log.

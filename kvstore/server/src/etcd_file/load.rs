@@ -7,7 +7,7 @@ use prost::Message;
 
 use super::{
     AUTH, AUTH_ENABLED, AUTH_REVISION, AUTH_ROLES, AUTH_USERS, CONSISTENT_INDEX, FINISHED_COMPACTION, KEY, LEASE,
-    LeaseRow, META, SCHEDULED_COMPACTION, TERM,
+    LeaseRow, MEMBERS, META, SCHEDULED_COMPACTION, STORE_IDS, TERM,
     row::{self, Row},
 };
 use crate::{
@@ -16,8 +16,11 @@ use crate::{
     pb::authpb::{Role, User},
 };
 
-/// Reads the whole database. Every lease gets its whole TTL from `now` on. Member and cluster IDs are not in the file,
-/// and alarms are dropped, because they belong to members that no longer exist.
+/// The latest IDs that are taken from a file. Members send them with each call of a former one.
+const MAX_STORE_IDS: usize = 64;
+
+/// Reads the whole database. Every lease gets its whole TTL from `now` on. The state has no IDs of its own: those of
+/// the store that saved the file are its former ones. Alarms are dropped, because they belong to members that no longer exist.
 ///
 /// # Errors
 /// When the file is damaged, or has rows that etcd does not write.
@@ -38,6 +41,12 @@ pub(crate) fn load(mut database: Database, now: Instant) -> Result<State, BoltEr
     each(&mut database, &buckets, LEASE, |_, value| {
         let lease: LeaseRow = decode(value)?;
         state.leases.grant(now, lease.id, lease.ttl_secs.max(MIN_TTL_SECS));
+        Ok(())
+    })?;
+    each(&mut database, &buckets, MEMBERS, |_, value| {
+        let member: serde_json::Value = serde_json::from_slice(value).unwrap_or_default();
+        let ids = member[STORE_IDS].as_array().into_iter().flatten();
+        state.former_clusters = ids.rev().filter_map(serde_json::Value::as_u64).take(MAX_STORE_IDS).collect();
         Ok(())
     })?;
     let mut last = 1;

@@ -5,7 +5,7 @@ use serde_json::json;
 
 use super::{
     ALARM, AUTH, AUTH_ENABLED, AUTH_REVISION, AUTH_ROLES, AUTH_USERS, CLUSTER, CONF_STATE, CONSISTENT_INDEX,
-    FINISHED_COMPACTION, LEASE, LeaseRow, MEMBERS, MEMBERS_REMOVED, META, SCHEDULED_COMPACTION, TERM, row,
+    FINISHED_COMPACTION, LEASE, LeaseRow, MEMBERS, MEMBERS_REMOVED, META, SCHEDULED_COMPACTION, STORE_IDS, TERM, row,
 };
 use crate::{
     core::SnapshotMeta,
@@ -39,7 +39,7 @@ pub(super) fn around(meta: &SnapshotMeta, member: &Member) -> (Vec<Bucket>, Vec<
     ];
     let after = vec![
         (LEASE, sorted(meta.leases.iter().map(lease))),
-        (MEMBERS, vec![(format!("{:x}", member.id).into_bytes(), described(member))]),
+        (MEMBERS, vec![(format!("{:x}", member.id).into_bytes(), described(member, &meta.store_ids))]),
         (MEMBERS_REMOVED, Rows::new()),
         (META, meta_rows(meta, member)),
     ];
@@ -63,9 +63,11 @@ fn meta_rows(meta: &SnapshotMeta, member: &Member) -> Rows {
 }
 
 /// The JSON of etcd's `membership.Member`.
-fn described(member: &Member) -> Vec<u8> {
+fn described(member: &Member, store_ids: &[u64]) -> Vec<u8> {
     let Member { id, name, peer_ur_ls, client_ur_ls, .. } = member;
-    json!({ "id": id, "peerURLs": peer_ur_ls, "name": name, "clientURLs": client_ur_ls }).to_string().into_bytes()
+    json!({ "id": id, "peerURLs": peer_ur_ls, "name": name, "clientURLs": client_ur_ls, STORE_IDS: store_ids })
+        .to_string()
+        .into_bytes()
 }
 
 /// Rows must be sorted by bytes, which differs from the order of numbers.

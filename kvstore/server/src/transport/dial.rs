@@ -10,12 +10,9 @@ use tokio_rustls::TlsConnector;
 
 use super::{
     PATIENCE,
-    frames::{Connection, Hello, Purpose, Welcome},
+    frames::{Connection, Hello, Welcome},
 };
-use crate::{
-    config::{PeerTls, peer_address},
-    core::members::Member,
-};
+use crate::config::{PeerTls, peer_address};
 
 #[derive(Clone)]
 pub(crate) struct Dialer(Option<Files>);
@@ -27,25 +24,6 @@ struct Files {
     key: PathBuf,
     authorities: PathBuf,
     server_name: Option<String>,
-}
-
-/// How another member sees its cluster.
-pub(crate) struct View {
-    pub(crate) cluster: u64,
-    /// 0 for none.
-    pub(crate) leader: u64,
-    pub(crate) members: Vec<Member>,
-}
-
-/// The cluster's ID and members, as the member at this URL knows them.
-pub(crate) async fn ask_for_members(dialer: &Dialer, url: &str) -> io::Result<(u64, Vec<Member>)> {
-    let (_, welcome) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
-    Ok((welcome.cluster, welcome.members))
-}
-
-pub(crate) async fn ask_for_view(dialer: &Dialer, url: &str) -> io::Result<View> {
-    let (_, Welcome { cluster, leader, members, .. }) = dialer.connect(url, &Hello::new(Purpose::Members)).await?;
-    Ok(View { cluster, leader, members })
 }
 
 // === impl Dialer ===

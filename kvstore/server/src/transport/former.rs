@@ -86,7 +86,9 @@ async fn call(network: Arc<Network>, url: String) {
     let (cluster, former) = (network.options.identity.cluster_id, network.former.wait().await);
     loop {
         // A new member learns them with its first snapshot.
-        let hello = Hello { cluster, replaces: network.handle.former_clusters(), ..Hello::new(Purpose::Members) };
+        let replaces = network.handle.former_clusters();
+        let (from, peer_urls) = (network.options.identity.member_id, network.options.peer_urls.clone());
+        let hello = Hello { cluster, from, peer_urls, replaces, ..Hello::new(Purpose::Members) };
         let welcome = network.options.dialer.connect(&url, &hello).await.ok().map(|(_, welcome)| welcome);
         let has_joined = welcome.as_ref().is_some_and(|welcome| welcome.cluster == cluster);
         let working = welcome.filter(|welcome| !has_joined && welcome.leader != 0);

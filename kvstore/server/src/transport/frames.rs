@@ -71,12 +71,21 @@ pub(super) struct Welcome {
     /// The peer URLs of those.
     #[prost(string, repeated, tag = "7")]
     pub(super) former_urls: Vec<String>,
+    /// What this member has applied. 0 from 0.3.0.
+    #[prost(int64, tag = "8")]
+    pub(super) revision: i64,
 }
 
-/// The refusal of a cluster that has taken the place of this one.
+/// A [`Welcome`] that says no.
 #[derive(Debug, thiserror::Error)]
-#[error("cluster {0:x} has taken the place of this one")]
-pub(super) struct Replaced(pub(super) u64);
+#[error("{reason}")]
+pub(super) struct Refusal {
+    reason: String,
+    pub(super) cluster: u64,
+    /// That cluster has taken the place of this one.
+    pub(super) replaces: bool,
+    pub(super) has_leader: bool,
+}
 
 #[derive(Clone, PartialEq, Message)]
 pub(super) struct Batch {
@@ -137,12 +146,14 @@ impl Connection {
     pub(super) async fn welcome(&mut self, patience: Duration) -> io::Result<Welcome> {
         let welcome: Welcome = self.receive(GREETING_BYTES, patience).await?;
         if welcome.refusal.is_empty() {
-            Ok(welcome)
-        } else if welcome.replaces {
-            Err(io::Error::other(Replaced(welcome.cluster)))
-        } else {
-            Err(io::Error::other(welcome.refusal.escape_debug().to_string()))
+            return Ok(welcome);
         }
+        let Welcome { cluster, replaces, leader, .. } = welcome;
+        let reason = match replaces {
+            true => format!("cluster {cluster:x} has taken the place of this one"),
+            false => welcome.refusal.escape_debug().to_string(),
+        };
+        Err(io::Error::other(Refusal { reason, cluster, replaces, has_leader: leader != 0 }))
     }
 
     /// Returns when the other side, which has nothing to say, closes the connection.

@@ -78,20 +78,26 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     }
     let members = if purpose == Ok(Purpose::Members) { network.handle.members() } else { Vec::new() };
     // The same members may say so in answer to a call. A removed one may not.
-    let is_sender = |member: &&Member| !network.options.names_members || *member.name == *name;
+    let is_sender = |member: &&Member| match network.options.names_members {
+        true => *member.name == *name,
+        false => !network.handle.has_removed(hello.from),
+    };
     if !members.is_empty() && hello.replaces.contains(&network.options.identity.cluster_id) {
         match members.iter().find(is_sender) {
             Some(sender) => network.handle.replaced(sender.id, hello.cluster),
-            None => network.handle.found_at(&name, Some(SecondStore { cluster: hello.cluster, is_later: false })),
+            None => {
+                let place = hello.peer_urls.first().map_or(&*name, String::as_str);
+                network.handle.found_at(place, Some(SecondStore { cluster: hello.cluster, is_later: false }));
+            }
         }
     }
     let (refusal, cluster) = (purpose.clone().err().unwrap_or_default(), network.options.identity.cluster_id);
     let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
     let former = network.former.get().cloned().unwrap_or_default();
     let (recovered_at, former_urls) = (former.recovered_at, former.urls.into_iter().collect());
-    connection
-        .send(&Welcome { refusal, cluster, members, replaces, leader, recovered_at, former_urls }, PATIENCE)
-        .await?;
+    let revision = if purpose == Ok(Purpose::Members) { network.handle.revision() } else { 0 };
+    let welcome = Welcome { refusal, cluster, members, replaces, leader, recovered_at, former_urls, revision };
+    connection.send(&welcome, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);
     }

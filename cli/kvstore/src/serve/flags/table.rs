@@ -145,6 +145,6 @@ pub(in crate::serve) const FLAGS: [Flag; 136] = [
     flag("experimental-snapshot-catchup-entries", "5000", Alias("snapshot-catchup-entries")),
     flag("snapshot-catchup-entries", "5000", Honoured("only those that a member lacks, and at most 128 MiB; for one that is away, 4 MiB or 1/64 of the data")),
     flag("experimental-stop-grpc-service-on-defrag", "false", Accepted("a defragmentation stops nothing")),
-    flag("force-new-cluster", "false", Honoured("keeps the whole log, also writes whose outcome was unknown")),
+    flag("force-new-cluster", "false", Honoured("keeps the whole log, also writes whose outcome was unknown; acts once while it is left in")),
     flag("unsafe-no-fsync", "false", Honoured("for tests only")),
 ];

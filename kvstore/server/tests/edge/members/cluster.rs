@@ -51,7 +51,7 @@ impl Cluster {
         cluster
     }
 
-    /// The member must be down, as for the next two.
+    /// The member must be down, as when the disk is put back.
     pub(super) fn copy_disk(&self, at: usize) {
         let paths = [&self.configs[at].data_dir, &self.folder.path().join("copy")];
         assert!(std::process::Command::new("cp").arg("-a").args(paths).status().unwrap().success());

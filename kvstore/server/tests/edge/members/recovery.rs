@@ -1,6 +1,7 @@
 //! Disks that are lost or put back, and the ways on from there.
 
-use etcd_client::{GetOptions, MemberListResponse};
+use etcd_client::{GetOptions, MemberListResponse, StatusResponse};
+use kvstore_server::snapshot::{self, Restore};
 
 use super::{
     cluster::{Cluster, eventually},
@@ -137,4 +138,98 @@ async fn a_member_is_forced_beside_a_working_cluster_only_once_it_is_removed() {
     cluster.client(2).await.put("other", "2", None).await.unwrap();
     assert_eq!(value(&mut cluster.client(2).await, "k").await.unwrap(), "1");
     assert_eq!(value(&mut majority, "other").await, None);
+}
+
+/// Regression: the flag stayed in a unit, and retired the members that were added later, in the next rolling restart.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_flag_that_is_left_in_acts_only_once() {
+    let mut cluster = Cluster::found(1, |_, _| {});
+    cluster.client(0).await.put("k", "1", None).await.unwrap();
+    cluster.kill(0);
+    cluster.configs[0].replication.force_new_cluster = true;
+    cluster.start(0).unwrap();
+    cluster.grow().await;
+    (0..2).for_each(|at| cluster.kill(at));
+    let mut voters_after_a_start = async |is_forced| {
+        cluster.configs[0].replication.force_new_cluster = is_forced;
+        cluster.start(0).unwrap();
+        let list = cluster.post(0, "cluster/member/list", "", "{}").await;
+        cluster.kill(0);
+        list.matches("peerURLs").count()
+    };
+    assert_eq!(voters_after_a_start(true).await, 2);
+    assert_eq!(voters_after_a_start(false).await, 2);
+    assert_eq!(voters_after_a_start(true).await, 1);
+}
+
+/// Regression: it retired a member that had acknowledged later writes. Two forced members both went on.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_is_not_forced_beside_later_writes_and_gives_way_to_a_later_recovery() {
+    let mut cluster = Cluster::found(3, |_, _| {});
+    cluster.client(0).await.put("k", "1", None).await.unwrap();
+    cluster.kill(0);
+    let mut client = cluster.client(1).await;
+    eventually("two take a write", async || client.put("k", "2", None).await.ok()).await;
+    cluster.kill(2);
+    eventually("it has no leader", async || (client.status().await.ok()?.leader() == 0).then_some(())).await;
+    (0..2).for_each(|at| cluster.configs[at].replication.force_new_cluster = true);
+    let said = chain(&cluster.start(0).unwrap_err());
+    assert!(said.contains("nothing is changed") && said.contains("has later writes"), "{said}");
+
+    cluster.kill(1);
+    (0..2).for_each(|at| cluster.start(at).unwrap());
+    assert!(cluster.ended(0).await.contains("came after its own"));
+    assert_eq!(value(&mut cluster.client(1).await, "k").await.unwrap(), "2");
+}
+
+/// Regression: the two others went on as a second store, and all three were healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_others_stop_for_a_member_that_is_restored_and_tell_of_a_stranger() {
+    let mut cluster = Cluster::found(3, |_, _| {});
+    let (mut client, folder) = (cluster.client(0).await, tempfile::tempdir().unwrap());
+    client.put("k", "saved", None).await.unwrap();
+    let (mut stream, mut saved) = (client.snapshot().await.unwrap(), Vec::new());
+    while let Some(piece) = stream.message().await.unwrap() {
+        saved.extend(piece.blob());
+    }
+    let file = folder.path().join("snapshot");
+    std::fs::write(&file, saved).unwrap();
+
+    cluster.kill(0);
+    cluster.empty_disk(0);
+    cluster.configs[0].replication.initial_cluster.truncate(1);
+    cluster.start(0).unwrap();
+    let mut other = cluster.client(1).await;
+    let tells = |status: StatusResponse| status.errors().iter().any(|error| error.contains("a second store"));
+    eventually("it tells of the stranger", async || tells(other.status().await.ok()?).then_some(())).await;
+
+    cluster.kill(0);
+    cluster.empty_disk(0);
+    snapshot::restore(&file, &Restore { data_dir: cluster.configs[0].data_dir.clone(), ..Restore::default() }).unwrap();
+    cluster.start(0).unwrap();
+    for at in [1, 2] {
+        assert!(cluster.ended(at).await.contains("was replaced by a recovery"));
+    }
+    assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "saved");
+}
+
+/// Regression: they acknowledged writes into deleted files, and were healthy.
+#[tokio::test(flavor = "multi_thread")]
+async fn members_whose_files_are_deleted_say_so_and_refuse_writes_without_a_majority() {
+    for count in [1, 3] {
+        let cluster = Cluster::found(count, |_, _| {});
+        let mut client = cluster.client(0).await;
+        client.put("k", "1", None).await.unwrap();
+        cluster.empty_disk(0);
+        let tells = |status: StatusResponse| status.errors().iter().any(|error| error.contains("has lost its files"));
+        eventually("it says so", async || tells(client.status().await.ok()?).then_some(())).await;
+        if count > 1 {
+            eventually("the others go on", async || client.put("k", "1", None).await.ok()).await;
+            cluster.empty_disk(1);
+        }
+        let is_refusal = |error: &etcd_client::Error| error.to_string().contains("space exceeded");
+        eventually("writes are refused", async || client.put("k", "1", None).await.err().filter(is_refusal)).await;
+        assert_eq!(value(&mut client, "k").await.unwrap(), "1");
+        assert!(client.snapshot().await.unwrap().message().await.unwrap().is_some());
+    }
 }
