@@ -26,7 +26,8 @@ pub(super) struct Members {
     configured: Vec<Endpoint>,
     /// Sorted.
     urls: Vec<String>,
-    /// Those that the store had before it named only one. That may be a copy from before it had others, which they will stop.
+    /// Those that the store had before it named only one. That may be a copy from before it had others, which they will stop, or a
+    /// recovery that is lost and made again on one of them.
     dropped: Vec<String>,
     /// That of the store with these members, after those of the stores that it has replaced.
     store_ids: Vec<u64>,
@@ -113,8 +114,9 @@ impl Members {
             return;
         }
         let before = std::mem::replace(&mut self.urls, urls);
-        let may_be_a_copy = self.urls.len() == 1 && self.store_ids.last() == Some(&store_id);
-        self.dropped = before.into_iter().filter(|url| may_be_a_copy && !self.urls.contains(url)).collect();
+        let former = before.into_iter().chain(std::mem::take(&mut self.dropped));
+        let may_return = |url: &String| self.urls.len() == 1 && !self.urls.contains(url);
+        self.dropped = former.filter(may_return).take(MAX_LEARNED).collect();
         self.store_ids.retain(|id| *id != store_id);
         self.store_ids.drain(..self.store_ids.len().saturating_sub(MAX_FORMER));
         self.store_ids.push(store_id);
@@ -201,7 +203,12 @@ mod tests {
         assert_eq!(names(&members("http://a:11")), ["http://a:11"]);
         assert_eq!(names(&members("http://c:1")).len(), 2, "a new server is given its own member");
         next.learn(8, ["http://c:1"].into_iter());
-        assert_eq!(names(&members("http://a:1")), ["http://c:1", "http://a:1"], "the survivor of a recovery counts");
+        let after_recovery = ["http://c:1", "http://a:1", "http://b:1"];
+        assert_eq!(
+            names(&members("http://a:1")),
+            after_recovery,
+            "the survivor comes first, and a second recovery is found"
+        );
         assert_eq!(members("http://a:1").known_store().map(|it| (it.id, it.former)), Some((8, vec![7])));
         assert!(members("http://a:11").known_store().is_none());
     }
