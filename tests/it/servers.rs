@@ -1,6 +1,7 @@
 //! Plain hosts with three servers, by the commands of `docs/store-members.md`.
 
 mod administrator;
+mod copies;
 mod own_etcd;
 mod recovery;
 
@@ -18,6 +19,7 @@ const PAGE: &str = include_str!("../../docs/store-members.md");
 fn a_cluster_survives_its_first_server() {
     on_hosts(start)
         .stage("a cluster", begin)
+        .destructive_step("the voter of two leaves", |hosts| the_learner_takes_the_place_of_a_voter_that_leaves(hosts))
         .stage("three servers", grow)
         .stage("the first is lost", lose_the_first)
         .stage("replace", replace)
@@ -59,6 +61,29 @@ fn grow(hosts: &Hosts) -> Result<()> {
     Ok(())
 }
 
+/// Regression: `leave` stopped the host and removed its node, and only then found that the store cannot do without its member.
+fn the_learner_takes_the_place_of_a_voter_that_leaves(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    let token = a1.run("causeway kvstore set --key k --value kept; causeway token --server 2>/dev/null")?;
+    // Regression: it had written the cluster's keys, and advised to remove a1.
+    let a4 = hosts.host("a4")?;
+    refuses(
+        a4,
+        &format!("causeway join --server --address 192.168.50.31 192.168.50.31 {token}"),
+        "no address of this host",
+    )?;
+    a4.run("test ! -e /etc/causeway/pki/ca.key")?;
+    a2.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
+    a2.run("systemctl stop causeway-store")?;
+    refuses(a1, "causeway leave", "nothing is changed: the store would have no majority")?;
+    a1.run("systemctl is-active causeway-agent; causeway node list | grep /a1")?;
+    a2.run("systemctl start causeway-store")?;
+    says(a1, "causeway status || true", |status| status.contains("a2 (learner) is in sync"))?;
+    a1.run("causeway leave")?;
+    has_voters(a2, &["a2"])?;
+    says(a2, "causeway kvstore get k", |value| value.contains("kept"))
+}
+
 fn lose_the_first(hosts: &Hosts) -> Result<()> {
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
     a1.run("causeway kvstore member move-leader a1")?;
@@ -95,7 +120,11 @@ fn lose_the_first(hosts: &Hosts) -> Result<()> {
 
 fn replace(hosts: &Hosts) -> Result<()> {
     follow(hosts, "Replace a server")?;
-    has_voters(hosts.host("a4")?, &["a2", "a3", "a4"])
+    has_voters(hosts.host("a4")?, &["a2", "a3", "a4"])?;
+    // Regression: it asked to restart the server through which the others had joined.
+    says(hosts.host("a2")?, "causeway doctor || true", |found| {
+        found.contains("nodes asked: 3") && !found.contains("192.168.50.31")
+    })
 }
 
 fn a_survivor_goes_on_alone(hosts: &Hosts) -> Result<()> {

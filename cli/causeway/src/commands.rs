@@ -31,6 +31,7 @@ pub(crate) mod objects;
 pub(crate) mod policy;
 pub(crate) mod recover;
 pub(crate) mod service;
+mod snapshot_origin;
 pub(crate) mod statedb;
 pub(crate) mod status;
 pub(crate) mod token;

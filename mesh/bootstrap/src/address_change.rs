@@ -90,13 +90,12 @@ pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool>
     let [endpoint] = &config.endpoints[..] else { return Ok(false) };
     let (old, new) = (format!("//{}:", host_of(endpoint)), format!("//{}:", first_host.host));
     let moved = only_at_host(&config, first_host);
-    if old == new {
-        return Ok(false);
-    }
     let (own, given) = tokio::join!(store_id(&config), store_id(&moved));
     if given.is_none() || given == own {
         return Ok(false);
     }
+    // It may name the given store as one that this host has left, and must not go back to.
+    config.members_file.iter().try_for_each(|file| files::remove(file))?;
     replace(&layout.store_client(), &old, &new).map(|()| true)
 }
 

@@ -45,9 +45,9 @@ pub use member::{Membership, membership, node_address, options_of};
 pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
-    Answering, MemberCount, Promotion, ServerKit, admit_servers, ask_members, become_server, count_members,
-    known_peer_urls, may_have_other_servers, original_server, prepare_removal, promote_learners, rejoin,
-    remove_own_member, set_data_aside, store_ids, use_own_store,
+    Answering, FormerData, MemberCount, OtherServer, Promotion, ServerKit, admit_servers, ask_members, become_server,
+    count_members, known_peer_urls, may_have_other_servers, member_name, original_server, other_servers,
+    prepare_removal, promote_learners, rejoin, remove_own_member, set_data_aside, store_ids, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

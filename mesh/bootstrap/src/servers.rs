@@ -34,11 +34,15 @@ use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
 pub(crate) use own_member::OwnMember;
+pub use own_member::member_name;
 use own_member::with_name;
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub(crate) use recovery::note_move;
-pub use recovery::{Answering, ask_members, known_peer_urls, original_server, rejoin, set_data_aside, store_ids};
+pub use recovery::{
+    Answering, FormerData, OtherServer, ask_members, known_peer_urls, original_server, other_servers, rejoin,
+    set_data_aside, store_ids,
+};
 pub(crate) use renewal::keep_renewing;
 pub(crate) use second_stores::keep_stopping_second_stores;
 pub(crate) use shared_files::share;
@@ -121,6 +125,9 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
         "{} holds the data of another store: remove it",
         layout.store_data.display()
     );
+    if !layout.has_own_etcd() {
+        check_new_member(layout, node, address).await.context("this host stays a plain one")?;
+    }
     kit.write(layout, KEYS.into_iter().chain(shared_files::NAMES))?;
     let (mut writer, authority) = (Writer::new(layout), authority(layout, "ca")?);
     let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
@@ -289,22 +296,38 @@ impl ServerKit {
     }
 }
 
+/// What can be known without the keys of a server.
+async fn check_new_member(layout: &Layout, node: &NodeName, address: Ipv4Addr) -> Result<()> {
+    ensure!(
+        own_addresses()?.contains(&IpAddr::V4(address)),
+        "{address} is no address of this host, so its member could not listen there: check --address"
+    );
+    let config = kvstore::load_config(&layout.store_client())?;
+    let listing = async { anyhow::Ok(kvstore::etcd_client(&config).await?.member_list().await?) };
+    let list = tokio::time::timeout(STORE_TIMEOUT, listing).await.context("the store does not answer")??;
+    refuse_taken_place(&list, node, &peer_url(address))
+}
+
+fn refuse_taken_place(list: &MemberListResponse, node: &NodeName, url: &str) -> Result<()> {
+    let is_here = |member: &etcd_client::Member| member.peer_urls().iter().any(|known| known == url);
+    let is_in_the_way = |member: &&etcd_client::Member| {
+        member.name() == node.as_str() || (is_here(member) && !member.name().is_empty())
+    };
+    let Some(old) = list.members().iter().find(is_in_the_way) else { return Ok(()) };
+    bail!(
+        "the store has a member {} with this host's name or address, whose data is not here: remove it with `causeway \
+         kvstore member remove {:x}` on another server",
+        old.name(),
+        old.id()
+    )
+}
+
 /// Returns `NAME=URL` of all members. A learner that an earlier attempt has added at this URL is taken over.
 async fn add_learner(root: &EtcdConfig, node: &NodeName, url: &str) -> Result<Vec<String>> {
     let mut store = kvstore::etcd_client(root).await?;
     let list = store.member_list().await.context("list the members of the store")?;
-    let is_here = |member: &&etcd_client::Member| member.peer_urls().iter().any(|known| known == url);
-    if let Some(old) =
-        list.members().iter().find(|it| it.name() == node.as_str() || (is_here(it) && !it.name().is_empty()))
-    {
-        bail!(
-            "the store has a member {} with this host's name or address, whose data is not here: remove it with `causeway \
-             kvstore member remove {:x}` on another server",
-            old.name(),
-            old.id()
-        );
-    }
-    if !list.members().iter().any(|member| is_here(&member)) {
+    refuse_taken_place(&list, node, url)?;
+    if !list.members().iter().flat_map(etcd_client::Member::peer_urls).any(|known| known == url) {
         let added = store.member_add([url], Some(MemberAddOptions::new().with_is_learner())).await;
         added
             .context("add a member to the store; `causeway kvstore member list` on a server shows those that it has")?;
@@ -341,9 +364,13 @@ pub(crate) fn authority(layout: &Layout, name: &str) -> Result<Authority> {
     Ok(Authority::load(&CertifiedKey { certificate: read(&certificate)?, key: read(&key)? })?)
 }
 
+fn own_addresses() -> Result<Vec<IpAddr>> {
+    Ok(Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect())
+}
+
 fn own_address(endpoints: &[String]) -> Result<Ipv4Addr> {
-    let addresses = Netlink::open()?.addresses(None)?;
-    let is_here = |address: &Ipv4Addr| addresses.iter().any(|(_, net)| net.addr() == IpAddr::V4(*address));
+    let addresses = own_addresses()?;
+    let is_here = |address: &Ipv4Addr| addresses.contains(&IpAddr::V4(*address));
     let own = endpoints.iter().filter_map(|url| host_of(url).parse().ok()).find(is_here);
     own.with_context(|| format!("the store is at {}, which is no address of this host", endpoints.join(", ")))
 }

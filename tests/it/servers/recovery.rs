@@ -3,7 +3,7 @@
 use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
-use super::{add_pod, begin, follow, grow, has_voters, start};
+use super::{add_pod, begin, copies, follow, grow, has_voters, start};
 use crate::hosts::steps::{on_hosts, refuses, says};
 use crate::hosts::{Host, Hosts, WITHIN};
 
@@ -17,6 +17,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .step("closed client ports", a_majority_that_does_not_answer_here_is_left_alone)
         .step("an alarm", an_alarm_is_not_ok)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
+        .step("forgotten writes", copies::the_last_copy_of_a_write_is_given_up_only_by_force)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
         .stage("a lost disk", a_server_without_its_data_comes_back)
         .stage("a restore while the others are off", servers_that_were_off_stop_their_members)
@@ -56,12 +57,14 @@ fn a_closed_port_between_followers_is_not_ok(hosts: &Hosts) -> Result<()> {
     a3.run("iptables -D INPUT 1; causeway status --brief --wait").map(drop)
 }
 
-/// Regression: `recover` stopped the two others, although the own member followed one of them.
+/// Regression: `recover` stopped the two others at their peer ports, where it had not asked them.
 fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<()> {
     let a3 = hosts.host("a3")?;
     a3.run("iptables -I OUTPUT -o eth0 -p tcp --dport 2379 -j REJECT --reject-with tcp-reset")?;
-    refuses(a3, "causeway recover", "this server's member has a leader")?;
-    a3.run("iptables -D OUTPUT 1; causeway status --brief --wait").map(drop)
+    refuses(a3, "causeway recover", "nothing is changed: the store works")?;
+    a3.run("systemctl stop causeway-store")?;
+    refuses(a3, "causeway recover", "nothing is changed: the store works")?;
+    a3.run("iptables -D OUTPUT 1; systemctl start causeway-store; causeway status --brief --wait").map(drop)
 }
 
 /// Regression: it was OK until an agent's write had failed.
@@ -170,47 +173,17 @@ fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
 fn a_new_machine_takes_the_place_of_all_servers() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
-        .stage("an image", take_an_image)
+        .stage("an image", copies::take_an_image)
         .stage("three servers", grow)
-        .stage("the image returns", an_image_from_before_there_were_servers_stops)
-        .step("a clone", a_clone_leaves_its_original_alone)
+        .stage("the image returns", copies::an_image_from_before_there_were_servers_stops)
+        .step("a removed server's image", copies::the_image_of_a_removed_server_stops)
+        .step("a restore on the image", copies::a_restore_on_an_early_image_stops_the_others)
+        .step("a clone", copies::a_clone_leaves_its_original_alone)
         .stage("a copy, and the loss of all", all_servers_are_lost)
         .stage("wrong snapshots", wrong_snapshots_are_refused)
         .stage("a new machine", a_new_machine_recovers)
         .stage("former servers", former_servers_undo_nothing)
         .run();
-}
-
-fn take_an_image(hosts: &Hosts) -> Result<()> {
-    let image = "systemctl stop causeway-store
-         tar -C / -cf /mnt/image.tar etc/causeway/store.yaml var/lib/causeway-store/
-         systemctl start causeway-store";
-    hosts.host("a1")?.run(image).map(drop)
-}
-
-/// Regression: it has no peer port, so it went on as a second store with the same ID, and was OK.
-fn an_image_from_before_there_were_servers_stops(hosts: &Hosts) -> Result<()> {
-    let a1 = hosts.host("a1")?;
-    let token = a1.run("causeway token --server")?;
-    a1.run(
-        "systemctl stop causeway-store; rm -r /var/lib/causeway-store/* /etc/causeway/pki/{member*,server-secret}
-         tar -C / -xf /mnt/image.tar; systemctl start causeway-store || true",
-    )?;
-    says(a1, "cat /var/lib/causeway-store/retired", |reason| reason.contains("before its cluster had other members"))?;
-    a1.run(&format!("causeway join --server 192.168.50.32 {token}"))?;
-    has_voters(a1, &["a1", "a2", "a3"])
-}
-
-/// Regression: `join --server` and `leave` removed the member of the original.
-fn a_clone_leaves_its_original_alone(hosts: &Hosts) -> Result<()> {
-    let (a3, b1) = (hosts.host("a3")?, hosts.host("b1")?);
-    let token = a3.run("tar -C / -cf /mnt/clone.tar etc/causeway; causeway token --server")?;
-    b1.run("tar -C / -xf /mnt/clone.tar")?;
-    for command in [format!("causeway join --server 192.168.50.31 {token}"), "causeway leave".to_owned()] {
-        refuses(b1, &command, "has the files of the server at 192.168.50.33")?;
-    }
-    b1.run("causeway leave --force")?;
-    has_voters(a3, &["a1", "a2", "a3"])
 }
 
 fn all_servers_are_lost(hosts: &Hosts) -> Result<()> {
@@ -271,6 +244,7 @@ fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
 fn an_only_server_comes_back_on_another_machine() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
+        .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .stage("an older copy", an_older_copy_undoes_no_revocation)
         .stage("a later host", a_host_that_joined_after_the_backup_keeps_its_pods)
         .stage("no snapshot", the_store_begins_empty)

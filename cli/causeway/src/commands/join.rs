@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
-use bootstrap::{Address, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
+use bootstrap::{Address, FormerData, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
 use kvstore_server::RecoverError;
 use model::NodeName;
 
@@ -29,6 +29,9 @@ pub(crate) struct Args {
     /// Also run a member of the store, an operator and a join server; needs the token of `causeway token --server`
     #[arg(long)]
     server: bool,
+    /// With --server: go on although this server has acknowledged writes that the other members have forgotten; those are lost
+    #[arg(long, requires = "server")]
+    force: bool,
     #[command(flatten)]
     host: Host,
 }
@@ -94,10 +97,18 @@ async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, 
     let is_damaged =
         |error| matches!(error, RecoverError::Disk(_) | RecoverError::Checkpoint { .. } | RecoverError::Raft(_));
     let has_member = kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(is_damaged);
-    let has_rejoined = bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, has_member)).await?;
+    let former = if has_member {
+        FormerData::Usable
+    } else if kvstore_server::has_writes_that_others_lack(&data) && !args.force {
+        FormerData::LastCopy
+    } else {
+        FormerData::Dispensable
+    };
+    let has_rejoined = bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, former)).await?;
     if has_rejoined {
         eprintln!(
-            "this server becomes a new member of the store; what its former one had is in {}/before-*",
+            "this server becomes a new member of the store; writes that only its former one had are lost, and that one's files are in \
+             {}/before-*",
             data.display()
         );
     }

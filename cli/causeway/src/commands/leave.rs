@@ -72,6 +72,11 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
              --force to confirm",
             member.own.name
         );
+        ensure!(
+            !super::downgrade::data_dir(&layout).is_ok_and(|data| kvstore_server::has_writes_that_others_lack(&data)),
+            "nothing is changed: this server has acknowledged writes that the other members have forgotten. Keep them by `causeway \
+             recover --force`, or repeat with --force to delete them"
+        );
         check_nothing_is_lost(&member, has_other_servers)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);

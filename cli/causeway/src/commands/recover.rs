@@ -2,7 +2,9 @@
 //!
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
-use std::collections::BTreeSet;
+mod objections;
+mod survey;
+
 use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -12,9 +14,11 @@ use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError};
-use model::ClusterName;
 
+use self::objections::{losses, may_change_soon, objection, would_go_on};
+use self::survey::Survey;
 use super::host::{self, Host};
+use super::snapshot_origin::check_origin;
 
 const UNIT: &str = "causeway-store";
 /// The revision at which a store begins after `--empty`.
@@ -100,7 +104,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 async fn wait_for_former_members(layout: &Layout) -> Result<()> {
     let began = runtime::now();
     loop {
-        let members = bootstrap::ask_members(layout).await?;
+        let members = Survey::take(layout).await?.members;
         let own = members.iter().find(|member| member.is_own).map(|member| member.cluster_id);
         match members.iter().find(|member| member.has_leader && own.is_some_and(|own| own != member.cluster_id)) {
             None => return Ok(()),
@@ -136,20 +140,17 @@ impl Recovery {
             }
             Source::Snapshot(file) => {
                 let revision = snapshot::summary(file)?.revision;
-                check_origin(file, &cluster)?;
+                check_origin(file, &cluster).context("nothing is changed")?;
                 Some(revision)
             }
             Source::Nothing => Some(EMPTY_REVISION),
         };
-        let mut members = bootstrap::ask_members(layout).await?;
-        // A member keeps its leader for a moment after it has lost the majority.
-        let is_led_by_silent = members.iter().all(|member| member.is_own && member.has_leader && member.voters > 1);
-        if (is_led_by_silent && !members.is_empty())
-            || members.iter().filter(|member| !member.is_own && !member.has_leader).count() > 1
-        {
+        let mut survey = Survey::take(layout).await?;
+        if may_change_soon(&survey.members) {
             tokio::time::sleep(ELECTION).await;
-            members = bootstrap::ask_members(layout).await?;
+            survey = Survey::take(layout).await?;
         }
+        let Survey { members, silent, obstacle } = survey;
         let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
         let kept = match saved.or(own) {
             Some(revision) => revision,
@@ -166,10 +167,16 @@ impl Recovery {
             Source::Snapshot(_) => objection(&members, None),
             Source::Nothing => objection(&members, Some(kept)).or(own_data(own, &data).await),
         };
-        let found = found.or_else(|| stopped_by_unknown_store(layout, &data));
+        let found = found.or(obstacle).or_else(|| stopped_by_unknown_store(layout, &data));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
+            );
+        }
+        if !silent.is_empty() {
+            eprintln!(
+                "no member answers at {}: if one runs behind a firewall, it stops when that opens",
+                silent.join(", ")
             );
         }
         eprintln!("{}", losses(&members, kept));
@@ -222,13 +229,14 @@ impl Recovery {
         tokio::task::block_in_place(|| {
             bootstrap::disable(UNIT)?;
             let done = match &self.source {
-                Source::OwnData => Ok(kvstore_server::force_new_cluster(&self.data, &self.cluster_ids)?),
+                Source::OwnData => kvstore_server::force_new_cluster(&self.data, &self.cluster_ids).map_err(Into::into),
                 Source::Snapshot(file) => self.replace_data(|to| snapshot::restore(file, to).map(drop)),
                 // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
                 Source::Nothing => self.replace_data(|to| snapshot::restore_empty(to, &self.first_store_key, "0")),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
-            if done.is_err() && kvstore_server::has_member(&self.data)? {
+            let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
+            if done.as_ref().is_err_and(|error| !runs_by_hand(error)) && kvstore_server::has_member(&self.data)? {
                 // The first error is the one to tell.
                 drop(bootstrap::enable(&[UNIT]));
             }
@@ -261,11 +269,6 @@ impl Recovery {
     }
 }
 
-/// The host of a member that no longer listens to this server, and so cannot be told to stop.
-fn would_go_on(members: &[Answering]) -> Option<&str> {
-    members.iter().find(|member| !member.is_own && !member.knows_this_server).map(|member| member.host.as_str())
-}
-
 /// A server whose files name no others cannot ask them, but they have called it.
 fn stopped_by_unknown_store(layout: &Layout, data: &Path) -> Option<String> {
     (!bootstrap::may_have_other_servers(layout) && kvstore_server::is_retired(data)).then(|| {
@@ -273,18 +276,6 @@ fn stopped_by_unknown_store(layout: &Layout, data: &Path) -> Option<String> {
          --server`"
             .to_owned()
     })
-}
-
-/// With the data of another cluster, all hosts would lose their ranges of addresses.
-fn check_origin(file: &Path, own: &ClusterName) -> Result<()> {
-    let keys = snapshot::keys(file, wire::own::ROOT)?;
-    let clusters: BTreeSet<_> = keys.iter().filter_map(|key| wire::own::cluster_of_node_key(key)).collect();
-    match clusters.first().filter(|_| !clusters.contains(own)) {
-        Some(other) => {
-            bail!("nothing is changed: {} is a snapshot of cluster {other}, and this is {own}", file.display())
-        }
-        None => Ok(()),
-    }
 }
 
 /// That of a member that does not answer. systemd starts one that fails again and again, and each time it has the lock for a moment.
@@ -313,79 +304,4 @@ async fn own_data(answered: Option<i64>, data: &Path) -> Option<String> {
         None => stored_revision(data).await.ok()?,
     };
     (revision > EMPTY_REVISION).then(|| format!("this server has the data of revision {revision}: leave out --empty"))
-}
-
-/// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.
-fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String> {
-    let others = || members.iter().filter(|member| !member.is_own);
-    if let Some(working) = others().find(|member| member.has_leader) {
-        return Some(format!(
-            "the store works, since the member at {} has a leader. To bring only this server back, run `causeway join {0} TOKEN \
-             --server`",
-            working.host
-        ));
-    }
-    if members.iter().any(|member| member.has_leader && member.voters > 1) {
-        return Some(
-            "the store works, since this server's member has a leader. The others do not answer here: open their TCP port 2379"
-                .to_owned(),
-        );
-    }
-    if own_revision.is_none() && members.iter().any(|member| member.has_leader) {
-        return Some("the store works, and the snapshot would take the place of its data".to_owned());
-    }
-    let (own, furthest) = (own_revision?, others().max_by_key(|member| member.revision)?);
-    (furthest.revision > own).then(|| {
-        format!(
-            "the member at {} has revision {}, and this one {own}: run the command there",
-            furthest.host, furthest.revision
-        )
-    })
-}
-
-fn losses(members: &[Answering], kept: i64) -> String {
-    let start = format!("the store goes on from revision {kept}");
-    match members.iter().max_by_key(|member| member.revision).filter(|member| member.revision > kept) {
-        Some(furthest) => {
-            format!("{start}; the writes up to revision {}, which {} has, are lost", furthest.revision, furthest.host)
-        }
-        None => format!("{start}; later writes, if there were any, are lost"),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn member(host: &str, revision: i64, has_leader: bool) -> Answering {
-        Answering {
-            host: host.to_owned(),
-            is_own: host == "own",
-            cluster_id: 7,
-            revision,
-            has_leader,
-            knows_this_server: true,
-            voters: 1,
-        }
-    }
-
-    #[test]
-    fn a_server_that_the_others_have_removed_cannot_replace_their_store() {
-        assert_eq!(would_go_on(&[member("a2", 5, true)]), None);
-        let without = Answering { knows_this_server: false, ..member("a2", 5, false) };
-        assert_eq!(would_go_on(&[member("own", 5, false), without]), Some("a2"));
-    }
-
-    #[test]
-    fn a_working_store_and_a_member_with_later_writes_are_objections() {
-        assert_eq!(objection(&[member("own", 5, true)], Some(5)), None, "a run that was cut short is repeated");
-        assert!(objection(&[member("a2", 5, true)], Some(5)).unwrap().contains("the store works"));
-        assert!(objection(&[member("own", 5, true)], None).unwrap().contains("the store works"));
-        let cut_off = Answering { voters: 3, ..member("own", 5, true) };
-        assert!(objection(&[cut_off], Some(5)).unwrap().contains("this server's member has a leader"));
-        let survivors = [member("own", 5, false), member("a2", 9, false)];
-        assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
-        assert_eq!(objection(&survivors, None), None);
-        assert!(losses(&survivors, 3).contains("up to revision 9, which a2 has"));
-    }
 }

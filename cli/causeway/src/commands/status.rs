@@ -162,9 +162,15 @@ async fn ill_voters(args: &Args) -> Option<String> {
 /// The store does not list it any more, so nothing else would tell.
 fn retired_member() -> Option<&'static str> {
     let layout = bootstrap::Layout::default();
-    let is_retired = layout.store().exists()
-        && super::downgrade::data_dir(&layout).is_ok_and(|data| kvstore_server::is_retired(&data));
-    is_retired.then_some("this server's member has stopped for good: run `causeway join ADDRESS TOKEN --server`")
+    let data = super::downgrade::data_dir(&layout).ok().filter(|_| layout.store().exists())?;
+    if kvstore_server::has_writes_that_others_lack(&data) {
+        return Some(
+            "this server's member has stopped for good, with acknowledged writes that the others have forgotten: keep them by \
+             `causeway recover --force`, or lose them by `causeway join ADDRESS TOKEN --server --force`",
+        );
+    }
+    kvstore_server::is_retired(&data)
+        .then_some("this server's member has stopped for good: run `causeway join ADDRESS TOKEN --server`")
 }
 
 /// A line for a store with several members.

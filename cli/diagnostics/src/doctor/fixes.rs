@@ -52,6 +52,11 @@ impl Platform {
             _ if problem.ends_with("a full disk") => {
                 "df -h /var/lib/causeway-store    # on that machine; make room, and the member returns by itself".to_owned()
             }
+            _ if problem.contains("has lost its files") => {
+                "causeway kvstore snapshot save FILE    # now; then restart that member and replace it, or restore FILE if no majority \
+                 has its files"
+                    .to_owned()
+            }
             _ if problem.ends_with("which reaches others") => {
                 "nft list ruleset    # on both machines: each member must reach the peer port of each other one".to_owned()
             }
@@ -61,8 +66,8 @@ impl Platform {
                     .to_owned()
             }
             Self::Host if problem.ends_with("has no leader") => {
-                "causeway recover --dry-run    # on that server, if the others are lost for good; or else start them, and let them \
-                 reach its peer port"
+                "causeway recover --dry-run    # on that server, if the others are lost for good; or else start them, let them \
+                 reach its peer port, and see that its disk does not hang"
                     .to_owned()
             }
             Self::Host if problem.ends_with("another store") || problem.contains("a second store") => {

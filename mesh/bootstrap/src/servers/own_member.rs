@@ -47,6 +47,15 @@ impl OwnMember {
     }
 }
 
+/// The name of this server's member. A store has none until it admits servers.
+///
+/// # Errors
+///
+/// When `store.yaml` cannot be read.
+pub fn member_name(layout: &Layout) -> Result<Option<NodeName>> {
+    OwnMember::read(layout).map(|own| own.name)
+}
+
 /// Names the member in `store.yaml`. The last line is ended too, however an editor has saved it, since options are appended.
 pub(super) fn with_name(options: &str, name: &NodeName) -> String {
     let named = format!("name: \"{name}\"");

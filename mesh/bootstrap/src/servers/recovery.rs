@@ -9,13 +9,12 @@ use anyhow::{Context, Result, bail, ensure};
 use etcd_client::{Member, ResponseHeader};
 use kvstore::EtcdConfig;
 use model::NodeName;
-use netlink::Netlink;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::{
     ASKING, KEYS, OwnMember, SECRET, STORE_TIMEOUT, ServerKit, add_learner, admits_servers, has_peer_port,
-    issue_member, may_have_other_servers, peer_url, root_config, with_name,
+    issue_member, may_have_other_servers, own_addresses, peer_url, root_config, with_name,
 };
 use crate::accounts::ROOT;
 use crate::address_change::{Move, lost_address, move_store};
@@ -52,6 +51,41 @@ pub struct Answering {
     pub voters: usize,
 }
 
+/// What the data directory of a returning server has.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum FormerData {
+    /// A member may run on it.
+    Usable,
+    /// Nothing, or nothing that is still wanted.
+    Dispensable,
+    /// Acknowledged writes that the store lacks, and that nobody has given up.
+    LastCopy,
+}
+
+/// A machine that has or had a member.
+#[derive(Debug, Clone)]
+pub struct OtherServer {
+    /// Its address.
+    pub host: String,
+    /// Where members call it.
+    pub peer_url: String,
+}
+
+/// Those that this server has heard of.
+///
+/// # Errors
+///
+/// When this host's files or addresses cannot be read.
+pub fn other_servers(layout: &Layout) -> Result<Vec<OtherServer>> {
+    if !may_have_other_servers(layout) {
+        return Ok(Vec::new());
+    }
+    let own = own_addresses()?;
+    let addresses = known_hosts(layout)?.into_iter().filter_map(|host| host.parse::<Ipv4Addr>().ok());
+    let others = addresses.filter(|address| !own.contains(&IpAddr::V4(*address)));
+    Ok(others.map(|address| OtherServer { host: address.to_string(), peer_url: peer_url(address) }).collect())
+}
+
 /// Asks each member that this server has heard of.
 ///
 /// # Errors
@@ -60,7 +94,7 @@ pub struct Answering {
 pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
     let root = admin_config(layout)?;
     let own_member = OwnMember::read(layout)?;
-    let own: Vec<IpAddr> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net.addr()).collect();
+    let own = own_addresses()?;
     let mut asking = JoinSet::new();
     for host in known_hosts(layout)? {
         let (config, is_own) =
@@ -190,7 +224,7 @@ pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> R
 pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
     let aside = data.join(format!("{ASIDE}{}", runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis()));
     // Without the log first, no store starts on what is left.
-    for name in ["wal", "checkpoints", "retired", "cluster-token", "former-members"]
+    for name in ["wal", "checkpoints", "retired", "cluster-token", "former-members", "forced"]
         .into_iter()
         .filter(|name| data.join(name).exists())
     {
@@ -200,8 +234,8 @@ pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
     Ok(aside.exists().then_some(aside))
 }
 
-/// Makes a server a new member of the store on `server`, unless it is one. `data` is its data directory, and `has_member` says whether
-/// a member may run on that. Returns whether it has; its store is stopped then. A run that was cut short can be repeated.
+/// Makes a server a new member of the store on `server`, unless it is one. `data` is its data directory, and `former` says what
+/// that has. Returns whether it has; its store is stopped then. A run that was cut short can be repeated.
 ///
 /// # Errors
 ///
@@ -210,7 +244,7 @@ pub async fn rejoin(
     layout: &Layout,
     (server, kit): (&Address, &ServerKit),
     (node, address): (&NodeName, Ipv4Addr),
-    (data, has_member): (&Path, bool),
+    (data, former): (&Path, FormerData),
 ) -> Result<bool> {
     let (root, url) = (only_at(&root_config(layout)?, &server.host), peer_url(address));
     let silent = || format!("nothing is changed: the store at {} does not answer", server.host);
@@ -218,7 +252,10 @@ pub async fn rejoin(
     let list = timeout(STORE_TIMEOUT, store.member_list()).await.with_context(silent)?.with_context(silent)?;
     let options = files::read(&layout.store())?.unwrap_or_default();
     // Without a peer port, its files are from before the cluster had other servers.
-    if has_member && has_peer_port(&options) && list.members().iter().any(|member| member.peer_urls().contains(&url)) {
+    if former == FormerData::Usable
+        && has_peer_port(&options)
+        && list.members().iter().any(|member| member.peer_urls().contains(&url))
+    {
         return Ok(false);
     }
     if let Some(original) = original_server(layout).await? {
@@ -227,8 +264,13 @@ pub async fn rejoin(
              run `causeway leave --force` here, and repeat the command"
         );
     }
+    ensure!(
+        former != FormerData::LastCopy,
+        "nothing is changed: this server has acknowledged writes that the other members have forgotten. To keep them, and lose what \
+         the others have written since, run `causeway recover --force` here. To give them up, repeat the command with --force"
+    );
     let lost = lost_address(layout)?;
-    let is_here = Netlink::open()?.addresses(None)?.iter().any(|(_, net)| net.addr() == IpAddr::V4(address));
+    let is_here = own_addresses()?.contains(&IpAddr::V4(address));
     ensure!(
         is_here && (lost.is_some() || options.contains(&format!("//{address}:"))),
         "nothing is changed: this server's member does not listen at {address}: check --address"

@@ -37,7 +37,14 @@ pub(super) fn by_the_manual(site: &mut Site<'_>) -> Result<()> {
     }
     for server in (0..SERVERS.len()).filter(|server| *server != first) {
         let command = format!("causeway join --server {} {address} {}", site.address_flag(server), site.token);
-        println!("{}", site.host(server)?.run(&command)?);
+        let said = match site.host(server)?.run(&command) {
+            Err(refusal) if refusal.to_string().contains("To give them up, repeat the command with --force") => {
+                site.owed.clear();
+                site.host(server)?.run(&format!("{command} --force"))?
+            }
+            said => said?,
+        };
+        println!("{said}");
     }
     if site.servers.iter().any(|server| server.has_moved) {
         site.hosts.host("a4")?.run(&host.run("causeway up 2>/dev/null")?)?;

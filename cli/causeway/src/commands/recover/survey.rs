@@ -1,0 +1,70 @@
+//! Asks the members that this server has heard of, at both of their ports: a recovery stops them by either, and a firewall may close one.
+
+use std::io::ErrorKind;
+
+use anyhow::Result;
+use bootstrap::{Answering, Layout};
+use kvstore_server::{PeerTls, View};
+
+pub(super) struct Survey {
+    pub(super) members: Vec<Answering>,
+    /// The other hosts that have answered at neither port.
+    pub(super) silent: Vec<String>,
+    /// Why one of those cannot be asked, although its member may run.
+    pub(super) obstacle: Option<String>,
+}
+
+impl Survey {
+    pub(super) async fn take(layout: &Layout) -> Result<Self> {
+        let members = bootstrap::ask_members(layout).await?;
+        let mut unasked = bootstrap::other_servers(layout)?;
+        unasked.retain(|server| members.iter().all(|member| member.host != server.host));
+        let urls = unasked.iter().map(|server| server.peer_url.clone()).collect();
+        // Without certificates that it can use, this server stops nobody at a peer port either.
+        let answers = kvstore_server::ask_at_peer_ports(&peer_tls(layout), urls).await.unwrap_or_default();
+        let own_name = bootstrap::member_name(layout)?;
+        let mut survey = Self { members, silent: Vec::new(), obstacle: None };
+        for server in unasked {
+            match answers.iter().find(|(url, _)| *url == server.peer_url).map(|(_, answer)| answer) {
+                Some(Ok(view)) => {
+                    let knows_this_server = own_name.as_ref().is_none_or(|name| view.has_member(name.as_str()));
+                    survey.members.push(answering(server.host, view, knows_this_server));
+                }
+                Some(Err(error)) if error.kind() == ErrorKind::InvalidData => {
+                    survey.obstacle = Some(format!(
+                        "a member runs at {}, and may work, but cannot be asked ({error}): compare the clocks and certificates",
+                        server.host
+                    ));
+                }
+                Some(Err(_)) | None => survey.silent.push(server.host),
+            }
+        }
+        Ok(survey)
+    }
+}
+
+fn answering(host: String, view: &View, knows_this_server: bool) -> Answering {
+    Answering {
+        host,
+        is_own: false,
+        cluster_id: view.cluster,
+        revision: view.revision,
+        has_leader: view.leader != 0,
+        knows_this_server,
+        voters: view.voters(),
+    }
+}
+
+fn peer_tls(layout: &Layout) -> PeerTls {
+    let (cert_file, key_file) = layout.pair("member-client");
+    PeerTls {
+        cert_file,
+        key_file,
+        client: None,
+        trusted_ca_file: layout.pair("members-ca").0,
+        crl_file: None,
+        allowed_common_names: Vec::new(),
+        allowed_hostnames: Vec::new(),
+        server_name: None,
+    }
+}
