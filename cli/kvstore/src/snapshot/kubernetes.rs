@@ -42,7 +42,9 @@ pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Resu
     eprintln!("the store goes on from revision {revision}, on {}; later writes are lost", pod.node);
     let input = tokio::fs::File::open(file).await.with_context(|| format!("open {}", file.display()))?;
     let bytes = format!("--bytes={}", input.metadata().await?.len());
-    let command = ["causeway", "chart", "restore-store", &cluster.namespace, RECORD, &bytes];
+    let name = cluster.config().await?["data"]["cluster-name"].as_str().map(|name| format!("--cluster-name={name}"));
+    let mut command = vec!["causeway", "chart", "restore-store", &cluster.namespace, RECORD, &bytes];
+    command.extend(name.as_deref());
     cluster.pipe((&pod, "store"), &command, input, &mut std::io::sink()).await?;
     print(&format!(
         "restored. The other members start from it; `causeway status --wait {}` waits for them\n",

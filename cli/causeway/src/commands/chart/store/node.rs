@@ -54,6 +54,19 @@ pub(super) struct Selector {
 }
 
 impl Node {
+    /// Stands for a Node that is deleted while its member still answers, so that this hands its data over before its pod is collected.
+    pub(super) const DELETED: Self = Self {
+        is_excluded: true,
+        is_down: false,
+        is_leaving: true,
+        is_worker: true,
+        is_tainted: false,
+        lacks_label: false,
+        lacks_pod: false,
+        has_learner: false,
+        zone: None,
+    };
+
     pub(super) fn of(object: &Value, selector: &Selector, has_pod: bool) -> Self {
         let (metadata, labels) = (&object["metadata"], &object["metadata"]["labels"]);
         let has = |label: &String| label.split_once('=').is_some_and(|(key, value)| labels[key] == value);

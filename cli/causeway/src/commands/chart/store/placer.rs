@@ -9,8 +9,8 @@ use k8s::Connection;
 use tokio::sync::oneshot;
 
 use super::candidates::Candidates;
-use super::node::Selector;
-use super::plan::Plan;
+use super::node::{Node, Nodes, Selector};
+use super::plan::{Plan, with_labelled_disks};
 use super::record::{Members, Notes, Record, Role};
 use super::workload::Workload;
 use super::{membership, survey};
@@ -24,6 +24,10 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const FOR_CERTIFICATE: Duration = Duration::from_secs(10);
 /// The time between two looks at a store whose record asks for no change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// A member that takes longer is asked again the next time.
+const ASKING: Duration = Duration::from_secs(1);
+/// A member without a Node that takes longer is given up.
+const ASKING_WITHOUT_NODE: Duration = Duration::from_secs(3);
 /// A problem that ends sooner is a part of a start or a move.
 const WORTH_TELLING: Duration = Duration::from_secs(30);
 
@@ -107,32 +111,44 @@ impl Placer {
             memory.members.clone_from(&record.members);
         }
         let is_due = memory.checked_at.is_none_or(|at| runtime::now() - at > CHECK_INTERVAL);
-        let known = if is_due { self.surveyed(&memory.members).await } else { memory.members.clone() };
+        let must_ask = is_due || memory.failing_since.is_some();
+        let mut answers = if must_ask { self.ask(&memory.members, ASKING).await } else { Vec::new() };
+        let known = survey::judge(&memory.members, &answers);
         let workload = Workload::read(connection, namespace).await?;
         let (selector, limit) = (&self.selector, self.members.into());
         let candidates = Candidates { connection, selector, workload: &workload, limit };
-        let nodes = candidates.read(&known, record.pinned_before.as_ref()).await?;
+        let existing = candidates.read(&known, record.pinned_before.as_ref()).await?;
+        if known.keys().any(|name| !existing.contains_key(name)) {
+            answers = self.ask(&known, ASKING_WITHOUT_NODE).await;
+        }
+        let answering = survey::revisions(&answers);
+        let deleted = answering.keys().map(|name| (name.clone(), Node::DELETED));
+        let nodes: Nodes = deleted.chain(existing.clone()).collect();
+        let is_pinned = record.pinned_before.is_some() && known.is_empty();
+        let known = if is_pinned { known } else { with_labelled_disks(&known, &nodes, &record.next_instance) };
         let failing_for = memory.failing_since.map(|since| runtime::now() - since).unwrap_or_default();
         let plan = Plan {
             members: &known,
             nodes: &nodes,
+            answering: &answering,
             limit,
             uses_workers: selector.use_workers,
             pinned_before: record.pinned_before.as_deref(),
             instance: &record.next_instance,
             is_silent: failing_for > PATIENCE,
         };
-        let next = self.next(&plan, is_due || memory.failing_since.is_some()).await;
+        let next = self.next(&plan, must_ask).await;
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
         let members = next.as_ref().unwrap_or(&known);
         record.write(connection, members).await?;
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
-            workload.update(members, &nodes, &plan.labelled()).await?;
+            workload.update(members, &existing, &plan.labelled()).await?;
         }
-        let missing = selector.only_node.as_ref().filter(|name| !nodes.contains_key(*name));
+        let missing = selector.only_node.as_ref().filter(|name| !existing.contains_key(*name));
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
+        let missing = missing.or_else(|| plan.has_no_place().then(|| "no Node fits store.nodeSelector".to_owned()));
         let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
         record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
         match missing {
@@ -142,9 +158,9 @@ impl Placer {
     }
 
     /// Without its certificate the placer can ask nobody, which the next step reports.
-    async fn surveyed(&self, members: &Members) -> Members {
-        let Ok(client) = kvstore::load_config(&self.store) else { return members.clone() };
-        survey::judge(members, &survey::ask(&client, members).await)
+    async fn ask(&self, members: &Members, within: Duration) -> Vec<survey::Answer> {
+        let Ok(client) = kvstore::load_config(&self.store) else { return Vec::new() };
+        survey::ask(&client, members, within).await
     }
 
     /// `must_ask` compares the store's own list even with a record that asks for no change.
@@ -165,7 +181,7 @@ impl Placer {
         match updating.await {
             Ok(()) => Ok(next),
             Err(_) if plan.may_lack_majority() => {
-                let founder = plan.founder().context("no running Node fits store.nodeSelector and store.nodeName")?;
+                let founder = plan.founder()?;
                 let node = founder.keys().next();
                 tracing::info!(node, members_before = plan.members.len(), "one member founds the store's cluster");
                 Ok(founder)

@@ -4,17 +4,22 @@
 //! when it has lost its data or address, or when a drain has evicted it and another node can take it. From a node that the chart's
 //! values exclude, it leaves when other members have its data. So it does from a cordoned node if the store cannot do without it.
 
-use std::collections::BTreeSet;
+mod founding;
+
+use std::collections::{BTreeMap, BTreeSet};
 
 use bootstrap::Promotion;
 
+pub(super) use self::founding::with_labelled_disks;
 use super::node::{Node, Nodes};
-use super::record::{Loss, Member, Members, Origin, Role, Snapshot};
+use super::record::{Member, Members, Origin, Role, Snapshot};
 
 pub(super) struct Plan<'a> {
     pub(super) members: &'a Members,
     /// Those of the members, and all that could get one.
     pub(super) nodes: &'a Nodes,
+    /// The revision of each member that has just answered.
+    pub(super) answering: &'a BTreeMap<String, i64>,
     /// The most members that there should be.
     pub(super) limit: usize,
     /// Workers may have members beside the control plane.
@@ -39,14 +44,17 @@ impl Plan<'_> {
         }
         let free = self.free_nodes();
         let allowed = next.keys().filter(|name| !self.must_leave(&self.nodes[*name])).count();
+        // Two voters become three again, even if their nodes are cordoned.
+        let is_pair = next.len() == FEW && next.iter().all(|(name, it)| it.is_voter() && !self.nodes[name].is_excluded);
+        let staying = if is_pair { FEW } else { allowed };
         // An even number survives no more losses than the odd one below it.
-        let wanted = (self.limit.min(allowed + free.len()).saturating_sub(1)) | 1;
+        let wanted = (self.limit.min(staying + free.len()).saturating_sub(1)) | 1;
         while next.len() < wanted
             && let Some(name) = self.best_of(&free, &next)
         {
             next.extend([self.new_member(name, Origin::OtherMembers)]);
         }
-        if allowed == 0 && next.len() == 1 {
+        if allowed == 0 && next.len() == self.members.len() && next.values().all(Member::is_voter) {
             next.extend(self.successor().map(|name| self.new_member(name, Origin::OtherMembers)));
         }
         if next.len() > self.members.len() {
@@ -56,7 +64,8 @@ impl Plan<'_> {
         // A voter is the worst only when there is no learner, so it stays until those who take its place can vote.
         let worst =
             self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.rank(name, self.members)));
-        if let Some((name, _)) = worst
+        if let Some((name, member)) = worst
+            && (allowed > 0 || !member.is_voter())
             && (allowed > self.limit || self.must_leave(&self.nodes[name]))
             && next.len() > 1
         {
@@ -72,6 +81,11 @@ impl Plan<'_> {
         let (name, founder) = self.new_member(name, Origin::OwnDisk);
         let snapshot = (member.snapshot == Some(Snapshot::Staged)).then_some(Snapshot::Accepted);
         Some([(name, Member { snapshot, ..founder })].into())
+    }
+
+    /// Whether the values leave no node for a member. The members then stay where they are.
+    pub(super) fn has_no_place(&self) -> bool {
+        !self.nodes.is_empty() && self.nodes.values().all(|node| node.is_excluded)
     }
 
     /// Why the store stays smaller than it may be.
@@ -104,48 +118,37 @@ impl Plan<'_> {
         left.iter().filter(|(_, member)| member.is_voter()).count() <= lost
     }
 
-    /// The one member of a new cluster. It keeps the data of the old one if any node has that.
-    pub(super) fn founder(&self) -> Option<Members> {
-        let has_data = |name: &String, node: &Node| match self.members.get(name) {
-            Some(member) => {
-                let has_run = member.role.is_some() || member.origin == Origin::OwnDisk;
-                has_run && member.loss != Some(Loss::Data) && !self.has_moved_out(node)
-            }
-            // After an uninstall the labels tell where the data is. A member that must leave hands it over, if its node runs.
-            None if self.members.is_empty() && !node.has_learner && !(self.must_leave(node) && node.is_down) => {
-                self.pinned_before.map_or(!node.lacks_label, |pinned| pinned == name)
-            }
-            None => false,
-        };
-        let lacks_vote = |name: &String| self.members.get(name).is_some_and(|member| !member.is_voter());
-        let survivors = self.nodes.iter().filter(|(name, node)| has_data(name, node));
-        let survivor = survivors.min_by_key(|(name, node)| (node.is_down, lacks_vote(name), *node));
-        let others = self.nodes.iter().filter(|(_, node)| !node.is_excluded && !node.is_down);
-        let founder = match survivor {
-            Some((name, _)) => self.new_member(name, Origin::OwnDisk),
-            None => self.new_member(others.min_by_key(|(_, node)| *node)?.0, Origin::Nothing),
-        };
-        Some([founder].into())
-    }
-
     /// The nodes on which the scheduler may put a pod. A member that is evicted from a cordoned node does not return, so that the
     /// disruption budget holds up the next drain, unless the store would stop without it.
     pub(super) fn labelled(&self) -> BTreeSet<&String> {
+        let evictable = self.evictable();
+        self.members.keys().filter(|name| !evictable.contains(name)).collect()
+    }
+
+    /// The members on leaving nodes that the store can do without, all at once. Those whose pods are gone come first.
+    fn evictable(&self) -> Vec<&String> {
         if self.members.len() <= FEW {
-            return self.members.keys().collect();
+            return Vec::new();
         }
-        let is_leaving = |name: &&String| self.nodes.get(*name).is_none_or(|node| node.is_leaving);
-        let spared = self.members.values().filter(|member| member.is_voter()).count().saturating_sub(1) / 2;
-        let mut leaving: Vec<_> = self.members.keys().filter(is_leaving).collect();
-        leaving.sort_by_key(|name| self.nodes.get(*name).is_some_and(|node| !node.lacks_pod));
-        leaving.truncate(if self.has_replacement() { usize::MAX } else { spared });
-        self.members.keys().filter(|name| !leaving.contains(name)).collect()
+        let node_of =
+            |(name, member): (_, &Member)| Some((name, self.nodes.get(name).filter(|_| member.loss.is_none())?));
+        let voters = self.members.iter().filter(|(_, member)| member.is_voter());
+        let majority = voters.clone().count() / 2 + 1;
+        let present: Vec<(&String, &Node)> =
+            voters.filter_map(node_of).filter(|(_, it)| it.is_leaving || !it.is_down).collect();
+        let mut leaving: Vec<_> = present.iter().copied().filter(|(_, node)| node.is_leaving).collect();
+        leaving.sort_by_key(|(_, node)| (!node.is_down, !node.lacks_pod));
+        leaving.truncate(present.len().saturating_sub(majority));
+        let learners = self.members.iter().filter(|(_, member)| !member.is_voter()).filter_map(node_of);
+        leaving.into_iter().chain(learners.filter(|(_, node)| node.is_leaving)).map(|(name, _)| name).collect()
     }
 
     fn is_lost(&self, name: &str, member: &Member) -> bool {
         let Some(node) = self.nodes.get(name) else { return true };
         let has_nothing = member.role != Some(Role::Voter) && member.origin != Origin::OwnDisk;
-        member.loss.is_some() || self.has_moved_out(node) || (node.is_down && has_nothing && self.has_replacement())
+        let is_evicted = node.lacks_pod && self.evictable().iter().any(|evictable| *evictable == name);
+        let is_replaced = (is_evicted || (node.is_down && has_nothing)) && self.has_replacement();
+        member.loss.is_some() || self.is_given_up(node) || is_replaced
     }
 
     /// Whether the member of this node is to hand its data over.
@@ -153,13 +156,13 @@ impl Plan<'_> {
         node.is_excluded || (node.is_leaving && self.members.len() <= FEW)
     }
 
-    /// Whether a member is gone from its node before another one could take its data.
-    fn has_moved_out(&self, node: &Node) -> bool {
-        let is_given_up = self.is_silent && self.must_leave(node);
+    /// Whether the member of this node has not handed its data over in time.
+    fn is_given_up(&self, node: &Node) -> bool {
+        let is_overdue = self.is_silent && self.must_leave(node);
         match self.members.len() {
-            1 => is_given_up && (node.is_excluded || node.is_down) && self.has_replacement(),
-            FEW => is_given_up && node.is_down,
-            _ => node.is_leaving && node.lacks_pod && self.has_replacement(),
+            1 => is_overdue && (node.is_excluded || node.is_down) && self.has_replacement(),
+            FEW => is_overdue && node.is_down,
+            _ => false,
         }
     }
 

@@ -36,6 +36,9 @@ pub(super) struct Member {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) peer_port: Option<u16>,
     pub(super) loss: Option<Loss>,
+    /// What the disk of a member with [`Loss::Address`] has, from its pod.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) revision: Option<i64>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) snapshot: Option<Snapshot>,
 }
@@ -82,7 +85,9 @@ pub(super) enum Role {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) enum Loss {
+    /// The disk has nothing that a store could go on from.
     Data,
+    /// The disk may have data, but not that of the recorded member at the recorded address.
     Address,
 }
 

@@ -12,9 +12,11 @@ use bootstrap::files;
 use k8s::Connection;
 use kvstore_server::private_file::PrivateFile;
 use kvstore_server::snapshot;
+use model::ClusterName;
 
 use super::record::{Record, Role, Snapshot};
 use crate::commands::chart::Object;
+use crate::commands::snapshot_origin::check_origin;
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_millis(500);
@@ -36,6 +38,9 @@ pub(crate) struct Restore {
     /// Length of the snapshot; not every API server passes on the end of the input
     #[arg(long)]
     bytes: u64,
+    /// Refuse a snapshot of a cluster with another name
+    #[arg(long)]
+    cluster_name: Option<ClusterName>,
 }
 
 /// Where a restored snapshot waits.
@@ -68,6 +73,7 @@ impl Restore {
         let mut file = PrivateFile::create_beside(&target).context("create a file for the snapshot")?;
         let received = io::copy(&mut io::stdin().take(self.bytes), &mut file).context("receive the snapshot")?;
         ensure!(received == self.bytes, "only {received} of {} bytes have arrived", self.bytes);
+        self.cluster_name.iter().try_for_each(|own| check_origin(file.path(), own))?;
         files::remove(&unfinished)?;
         snapshot::restore(file.path(), &snapshot::Restore { data_dir: unfinished.clone(), ..Default::default() })?;
         files::remove(&target)?;

@@ -116,13 +116,17 @@ impl Serve {
             None => own_address::find(connection, &self.node_name).await?,
         };
         let has_data = is_own_data && kvstore_server::has_member(&self.data_dir)?;
+        let lacks_own_data =
+            !has_data && (own.role.is_some() || (is_own_data && kvstore_server::is_retired(&self.data_dir)));
+        let has_moved = own.id.is_some() && own.address != Some(address);
         if has_data && has_others && self.is_another_member(own) {
             own.snapshot = Some(Snapshot::InPlace);
-        } else if (own.role.is_some() && !has_data) || (is_own_data && kvstore_server::is_retired(&self.data_dir)) {
-            own.loss = Some(Loss::Data);
-        } else if own.id.is_some() && own.address != Some(address) {
-            own.loss = Some(Loss::Address);
-        } else if own.loss.is_none() {
+        } else if lacks_own_data || has_moved || own.loss.is_some() {
+            if own.loss != Some(Loss::Data) && own.revision.is_none() {
+                own.revision = tokio::task::block_in_place(|| stored_revision(&self.data_dir))?;
+                own.loss = Some(if own.revision.is_some() { Loss::Address } else { Loss::Data });
+            }
+        } else {
             if !is_own_data {
                 self.take_disk(own)?;
             }
@@ -135,7 +139,9 @@ impl Serve {
                 bail!("a snapshot was restored here, so the placer must make the other members start from it")
             }
             Some(Loss::Data) => bail!("this member's data is gone, so the placer must replace it"),
-            Some(Loss::Address) => bail!("this node has another address now, so the placer must replace its member"),
+            Some(Loss::Address) => bail!(
+                "the record does not fit this node's address or data, so the placer must replace its member or go on from it"
+            ),
             None if own.id.is_none() && !own.is_founder() => bail!("the placer has not added this member yet"),
             None => fs::write(&self.address_file, address.to_string()).context("write --address-file")?,
         }
@@ -165,6 +171,10 @@ impl Serve {
             fs::rename(data, &aside).with_context(|| format!("set {} aside", data.display()))?;
         }
         if takes_staged {
+            // Members that do not hear of the restore from the API server then stop when they call this one.
+            let replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
+            kvstore_server::force_new_cluster(&staged, &replaced)
+                .context("name the store that the snapshot replaces")?;
             fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
         }
         files::write(&self.instance_file(), &own.instance, files::PRIVATE)
@@ -216,6 +226,21 @@ async fn stop(mut store: Child) -> Result<ExitCode> {
         kill(Pid::from_raw(pid.try_into()?), Signal::SIGTERM).context("stop the store")?;
     }
     Ok(if store.wait().await?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// `None` if there is nothing to go on from.
+fn stored_revision(data: &Path) -> Result<Option<i64>, RecoverError> {
+    if !kvstore_server::has_member(data)? {
+        return Ok(None);
+    }
+    match kvstore_server::inspect(data) {
+        Ok(stored) => Ok((!stored.is_removed).then_some(stored.revision)),
+        Err(running @ RecoverError::Locked(_)) => Err(running),
+        Err(error) => {
+            eprintln!("warning: the data in {} is of no use: {error}", data.display());
+            Ok(None)
+        }
+    }
 }
 
 /// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.

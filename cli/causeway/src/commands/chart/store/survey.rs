@@ -1,5 +1,6 @@
 //! Asks each recorded member who it is, because the record cannot know what somebody has done to a disk.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -8,28 +9,34 @@ use kvstore::EtcdConfig;
 use super::membership::at;
 use super::record::{Loss, Members, Snapshot};
 
-/// A member that takes longer is asked again the next time.
-const TIMEOUT: Duration = Duration::from_secs(1);
-
 /// What the member on a node says of itself.
 pub(super) struct Answer {
     node: String,
     cluster_id: u64,
     member_id: u64,
     revision: i64,
+    /// It is the only member of its store.
+    is_alone: bool,
 }
 
-pub(super) async fn ask(client: &EtcdConfig, members: &Members) -> Vec<Answer> {
+pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration) -> Vec<Answer> {
     let serving = members.iter().filter_map(|(node, member)| Some((node, member.serving_address()?)));
     let asking = serving.map(|(node, address)| {
-        tokio::time::timeout(TIMEOUT, async move {
-            let status = kvstore::member_client(&at(client, vec![address])).await.ok()?.status().await.ok()?;
+        tokio::time::timeout(within, async move {
+            let mut member = kvstore::member_client(&at(client, vec![address])).await.ok()?;
+            let status = member.status().await.ok()?;
+            let is_alone = member.member_list().await.is_ok_and(|list| list.members().len() == 1);
             let header = status.header()?;
             let (cluster_id, member_id, revision) = (header.cluster_id(), header.member_id(), header.revision());
-            Some(Answer { node: node.clone(), cluster_id, member_id, revision })
+            Some(Answer { node: node.clone(), cluster_id, member_id, revision, is_alone })
         })
     });
     join_all(asking).await.into_iter().flatten().flatten().collect()
+}
+
+/// By node.
+pub(super) fn revisions(answers: &[Answer]) -> BTreeMap<String, i64> {
+    answers.iter().map(|answer| (answer.node.clone(), answer.revision)).collect()
 }
 
 /// The members, with a mark on each that belongs to another store than the rest.
@@ -43,7 +50,10 @@ pub(super) fn judge(members: &Members, answers: &[Answer]) -> Members {
     for answer in answers {
         let Some(member) = judged.get_mut(&answer.node) else { continue };
         if member.id.is_some_and(|id| id != answer.member_id) {
-            member.snapshot = Some(Snapshot::InPlace);
+            // Among others, it shows that the record is old. Its pod then stops it, and says what its disk has.
+            if answer.is_alone {
+                member.snapshot = Some(Snapshot::InPlace);
+            }
         } else if main.is_some_and(|main| main.cluster_id != answer.cluster_id) {
             member.loss = Some(Loss::Data);
         }
@@ -60,8 +70,15 @@ mod tests {
     fn marks(answers: [(u64, u64, i64); 3]) -> Vec<(Option<Snapshot>, Option<Loss>)> {
         let names = ["a", "b", "c"].map(str::to_owned);
         let members = names.iter().cloned().zip((1..).map(|id| Member { id: Some(id), ..Member::default() }));
+        let is_alone = move |id| answers.iter().filter(|(cluster_id, ..)| *cluster_id == id).count() == 1;
         let answers = names.iter().cloned().zip(answers);
-        let answer = |(node, (cluster_id, member_id, revision))| Answer { node, cluster_id, member_id, revision };
+        let answer = |(node, (cluster_id, member_id, revision))| Answer {
+            node,
+            cluster_id,
+            member_id,
+            revision,
+            is_alone: is_alone(cluster_id),
+        };
         let judged = judge(&members.collect(), &Vec::from_iter(answers.map(answer)));
         judged.values().map(|member| (member.snapshot, member.loss)).collect()
     }
@@ -73,5 +90,6 @@ mod tests {
         assert_eq!(marks([(7, 1, 5), (8, 99, 2), (7, 3, 5)]), [well, restored, well]);
         assert_eq!(marks([(7, 1, 5), (8, 2, 9), (7, 3, 5)]), [well, lost, well]);
         assert_eq!(marks([(7, 1, 5), (8, 2, 9), (9, 3, 5)]), [lost, well, lost], "each was forced to stand alone");
+        assert_eq!(marks([(8, 11, 5), (8, 12, 6), (8, 13, 5)]), [well; 3], "the record is from before a founding");
     }
 }

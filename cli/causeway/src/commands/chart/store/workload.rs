@@ -41,7 +41,8 @@ impl<'a> Workload<'a> {
         let Self { connection, namespace, .. } = self;
         for (name, node) in nodes {
             let gets_store = labelled.contains(name);
-            let is_learner = gets_store && members.get(name).is_some_and(|member| !member.is_voter());
+            let is_learner =
+                gets_store && members.get(name).is_some_and(|member| !member.is_voter() && member.loss.is_none());
             if gets_store != node.lacks_label && is_learner == node.has_learner {
                 continue;
             }

@@ -1,9 +1,10 @@
 use serde_json::json;
 
 use super::super::node::{CONTROL_PLANE, LABEL, LEARNER, Selector, ZONE};
+use super::super::record::Loss;
 use super::*;
 
-/// Each Node is a letter and words for its state; `@1` is its zone.
+/// Each Node is a letter and words for its state; `@1` is its zone, and `#7` the revision that its member or pod has told.
 fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) -> T {
     let selector = Selector {
         node_label: vec!["os=linux".to_owned()],
@@ -12,6 +13,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         ..Selector::default()
     };
     let (mut all, mut members, mut pinned_before) = (Nodes::new(), Members::new(), None);
+    let mut revisions = BTreeMap::new();
     for words in nodes.split(", ") {
         let (name, has) = (&words[..1], |word| words.contains(word));
         let labels = json!({
@@ -37,10 +39,29 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let snapshot = has("restored").then_some(Snapshot::InPlace);
             members.insert(name.to_owned(), Member { role, loss, origin, snapshot, ..Member::default() });
         }
+        revisions.extend(words.split_once('#').map(|(_, number)| (name.to_owned(), number.parse().unwrap())));
+        if has("deleted") && revisions.contains_key(name) {
+            all.insert(name.to_owned(), Node::DELETED);
+        }
         pinned_before = pinned_before.or(has("pinned").then_some(name));
     }
     let (is_silent, uses_workers) = (nodes.contains("silent"), nodes.contains("useWorkers"));
-    look(&Plan { members: &members, nodes: &all, limit, uses_workers, pinned_before, instance: "new", is_silent })
+    if pinned_before.is_none() {
+        members = with_labelled_disks(&members, &all, "asked");
+    }
+    for (name, member) in members.iter_mut().filter(|(_, member)| member.loss.is_some()) {
+        member.revision = revisions.remove(name);
+    }
+    look(&Plan {
+        members: &members,
+        nodes: &all,
+        answering: &revisions,
+        limit,
+        uses_workers,
+        pinned_before,
+        instance: "new",
+        is_silent,
+    })
 }
 
 /// Returns the members after one step: a new one with `+`, and a founder with `!`, or with `=` if it keeps the data. Then follow
@@ -81,7 +102,7 @@ fn one_member_founds_the_cluster_where_the_data_is() {
         (3, "a control, b labelled", "b="),
         (1, "a, b labelled windows", "b="),
         (1, "a, b labelled windows down", "a!"),
-        (3, "a labelled windows, b labelled", "b="),
+        (3, "a labelled windows #1, b labelled #1", "b="),
         (3, "a control labelled, b pinned down", "b="),
         (3, "a, b pinned cordoned", "b="),
         (3, "a, b labelled cordoned down", "a!"),
@@ -129,7 +150,7 @@ fn without_a_majority_one_survivor_goes_on() {
         (3, "a voter deleted, b voter wiped, c voter, d", "c="),
         (3, "a voter deleted, b voter deleted, c voter down, d", "c="),
         (3, "a voter deleted, b learner", "b="),
-        (3, "a voter readdressed, b voter readdressed, c voter readdressed", "a="),
+        (3, "a voter readdressed #1, b voter readdressed #1, c voter readdressed #1", "a="),
         (3, "a voter wiped, b voter wiped, c voter wiped", "a!"),
         (3, "a voter deleted, b, c control", "c!"),
     ]);
@@ -144,6 +165,7 @@ fn other_values_move_one_member_at_a_time() {
         (3, "a voter windows, b learner, c learner, d", "abc"),
         (3, "a voter windows, b voter windows, c voter, d", "ac"),
         (3, "a voter windows, b learner windows, c learner windows, d", "ab"),
+        (3, "a voter windows, b voter windows, c voter windows, d", "abcd+"),
         (3, "a voter windows", "a"),
     ]);
 }
@@ -176,7 +198,9 @@ fn an_evicted_member_returns_only_if_the_store_needs_it() {
     for (nodes, labelled) in [
         ("a voter cordoned, b voter, c voter", "bc"),
         ("a voter cordoned, b voter drained, c voter", "ac"),
-        ("a voter cordoned, b voter cordoned, c voter, d", "c"),
+        ("a voter cordoned, b voter drained, c voter, d", "ac"),
+        ("a voter drained, b voter drained, c voter drained, d", "bc"),
+        ("a voter drained, b voter down, c voter, d", "abc"),
         ("a voter cordoned", "a"),
         ("a voter drained control, b", "a"),
         ("a voter drained control, b learner, c control", "ab"),
@@ -226,4 +250,60 @@ fn an_autoscaler_takes_a_node_without_a_cordon() {
 #[test]
 fn a_restored_member_founds_the_cluster_anew() {
     check(&[(3, "a voter, b voter restored, c voter", "b="), (3, "a voter, b voter restored deleted, c voter", "ac")]);
+}
+
+/// Regression: when their pods were deleted, all counted as lost, and an empty store began on the free node.
+#[test]
+fn a_missing_pod_is_no_lost_disk() {
+    check(&[
+        (3, "a voter drained, b voter drained, c voter drained, d", "bc"),
+        (3, "a voter drained, b voter wiped, c voter, d", "ac"),
+        (3, "a voter drained, b voter wiped, c voter deleted, d", "a="),
+    ]);
+}
+
+/// Regression: the first by name founded the store, although it had been off.
+#[test]
+fn the_disk_with_the_latest_writes_founds_the_cluster() {
+    check(&[
+        (3, "a voter #5, b voter readdressed #9, c voter readdressed #8", "b="),
+        (3, "a voter readdressed #9, b voter readdressed #9, c voter #9", "c="),
+        (3, "a labelled #5, b labelled #8, c labelled #9", "c="),
+        (3, "a labelled #5, b labelled #9, c labelled down", "b="),
+        (3, "a labelled #5, b labelled silent", "a="),
+        (3, "a voter wiped, b voter wiped, c voter wiped, d labelled", "d="),
+    ]);
+    for nodes in [
+        "a labelled #5, b labelled #9, c labelled",
+        "a labelled #5, b labelled joining, c labelled down silent",
+        "a voter readdressed #5, b voter deleted, c voter down",
+    ] {
+        assert_eq!(
+            with_plan(3, nodes, |plan| plan.founder()),
+            Err(founding::NoFounder::Unheard("c".to_owned())),
+            "{nodes}"
+        );
+    }
+}
+
+#[test]
+fn a_label_that_is_left_over_founds_nothing() {
+    check(&[(3, "a voter, b labelled #9, c labelled #9", "a"), (3, "a founding, b labelled #9, c labelled #9", "a")]);
+}
+
+/// Regression: an empty store took its place within seconds.
+#[test]
+fn a_member_that_answers_without_its_node_hands_its_data_over() {
+    check(&[(3, "a voter deleted #5, b", "ab+"), (3, "a voter deleted #5, b voter", "b")]);
+}
+
+/// Regression: one drain in a cordoned pool, or a typo in the selector, left a single member.
+#[test]
+fn no_voter_leaves_before_another_node_has_the_data() {
+    check(&[
+        (3, "b voter cordoned, c voter cordoned, d, e", "bcd+"),
+        (3, "b voter cordoned, c voter cordoned", "bc"),
+        (3, "a voter windows, b voter windows, c voter windows", "abc"),
+    ]);
+    assert!(with_plan(3, "a voter windows, b windows", |plan| plan.has_no_place()));
 }
