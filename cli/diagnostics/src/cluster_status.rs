@@ -1,5 +1,6 @@
 //! `causeway status --context`: all of Causeway in a Kubernetes cluster, as `cilium status` shows it.
 
+mod backups;
 mod report;
 mod workload;
 
@@ -82,6 +83,7 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     }
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
         ask_placer(cluster, store).await?;
+        backups::ask(cluster, store).await?;
     }
     // Whoever may only look at a cluster may not read Helm's Secrets.
     let release = Release::read(cluster, &release_name(&config)).await.ok().flatten();

@@ -97,10 +97,15 @@ impl Workload {
     }
 
     fn add_pod(&mut self, pod: &Value, may_lack_node: bool) {
+        *self.phases.entry(text(&pod["status"]["phase"])).or_default() += 1;
+        *self.images.entry(text(&pod["spec"]["containers"][0]["image"])).or_default() += 1;
+        self.add_trouble(pod, may_lack_node);
+    }
+
+    /// Tells of a pod that is stuck or pending.
+    pub(super) fn add_trouble(&mut self, pod: &Value, may_lack_node: bool) {
         let (status, node) = (&pod["status"], pod["spec"]["nodeName"].as_str());
         let place = text(&pod["metadata"]["name"]) + &node.map(|node| format!(" on {node}")).unwrap_or_default();
-        *self.phases.entry(text(&status["phase"])).or_default() += 1;
-        *self.images.entry(text(&pod["spec"]["containers"][0]["image"])).or_default() += 1;
         let mut containers = items(&status["initContainerStatuses"]).chain(items(&status["containerStatuses"]));
         let is_stuck = |it: &&Value| {
             it["state"]["waiting"]["reason"].as_str().is_some_and(|why| why.contains("Err") || why.contains("BackOff"))
