@@ -1,9 +1,11 @@
 //! Ordered index of all keys: a B+ tree of key IDs. Each inner node knows the number of live keys in each child, so
 //! counts and pages cost O(log n).
 //!
-//! The tree stores key IDs; [`Keys`] has their names. The separators of a node are the IDs of the smallest keys of its
-//! children, so no name is stored twice.
+//! Leaves store key IDs; [`Keys`] has their names. Inner nodes have separators of their own.
 
+mod inner;
+
+use self::inner::{Child, Inner, separator};
 use super::keys::{KeyId, Keys};
 
 const WIDTH: usize = 64;
@@ -11,14 +13,7 @@ const WIDTH: usize = 64;
 #[derive(Debug)]
 enum Node {
     Leaf(Vec<KeyId>),
-    Inner(Vec<Child>),
-}
-
-#[derive(Debug, Clone, Copy)]
-struct Child {
-    node: u32,
-    low: KeyId,
-    live: u32,
+    Inner(Box<Inner>),
 }
 
 #[derive(Debug)]
@@ -40,23 +35,22 @@ impl Index {
         let mut index = Self { nodes: Vec::new(), free: Vec::new(), root: 0 };
         let mut level: Vec<Child> = Vec::new();
         // Nodes are filled to three quarters, so that the next inserts do not split every leaf.
+        let mut last = None;
         for chunk in sorted.chunks(WIDTH * 3 / 4) {
             let node = index.nodes.len() as u32;
             index.nodes.push(Node::Leaf(chunk.to_vec()));
-            level.push(Child { node, low: chunk[0], live: live(keys, chunk) });
+            let separator = last.map(|last| separator(keys.name(last), keys.name(chunk[0]))).unwrap_or_default();
+            level.push(Child { node, separator, live: live(keys, chunk) });
+            last = chunk.last().copied();
         }
         if level.is_empty() {
             return Self::new();
         }
         while level.len() > 1 {
-            level = level
-                .chunks(WIDTH * 3 / 4)
-                .map(|children| {
-                    let node = index.nodes.len() as u32;
-                    index.nodes.push(Node::Inner(children.to_vec()));
-                    Child { node, low: children[0].low, live: children.iter().map(|child| child.live).sum() }
-                })
-                .collect();
+            let mut below = std::mem::take(&mut level).into_iter().peekable();
+            while below.peek().is_some() {
+                level.push(index.add_inner(below.by_ref().take(WIDTH * 3 / 4).collect()));
+            }
         }
         index.root = level[0].node;
         index
@@ -69,7 +63,7 @@ impl Index {
                 Node::Leaf(held) => {
                     return held.binary_search_by(|id| keys.name(*id).cmp(key)).ok().map(|at| held[at]);
                 }
-                Node::Inner(children) => node = children[child_of(keys, children, key)].node,
+                Node::Inner(inner) => node = inner.children()[inner.place_of(key)].node,
             }
         }
     }
@@ -77,19 +71,16 @@ impl Index {
     /// Inserts a key that is not in the index.
     pub(crate) fn insert(&mut self, keys: &Keys, id: KeyId) {
         if let Some(split) = self.insert_in(keys, self.root, id, keys.name(id)) {
-            let (low, live) = match &self.nodes[self.root as usize] {
-                Node::Leaf(held) => (held[0], live(keys, held)),
-                Node::Inner(children) => (children[0].low, children.iter().map(|child| child.live).sum()),
-            };
-            let lower = Child { node: self.root, low, live };
-            self.root = self.add(Node::Inner(vec![lower, split]));
+            let lower = Child { node: self.root, separator: Box::default(), live: self.live(keys) as u32 };
+            self.root = self.add_inner(vec![lower, split]).node;
         }
     }
 
     /// Removes a key. Its ID must still have its name.
     pub(crate) fn remove(&mut self, keys: &Keys, id: KeyId) {
         self.remove_in(keys, self.root, keys.name(id), u32::from(keys.is_live(id)));
-        while let Node::Inner(children) = &self.nodes[self.root as usize] {
+        while let Node::Inner(inner) = &self.nodes[self.root as usize] {
+            let children = inner.children();
             match children.len() {
                 0 => {
                     self.nodes[self.root as usize] = Node::Leaf(Vec::new());
@@ -108,11 +99,11 @@ impl Index {
     pub(crate) fn recount(&mut self, keys: &Keys, id: KeyId, lives: bool) {
         let key = keys.name(id);
         let mut node = self.root;
-        while let Node::Inner(children) = &mut self.nodes[node as usize] {
-            let at = child_of(keys, children, key);
-            let child = &mut children[at];
-            child.live = if lives { child.live + 1 } else { child.live - 1 };
-            node = child.node;
+        while let Node::Inner(inner) = &mut self.nodes[node as usize] {
+            let at = inner.place_of(key);
+            let live = inner.live_mut(at);
+            *live = if lives { *live + 1 } else { *live - 1 };
+            node = inner.children()[at].node;
         }
     }
 
@@ -126,10 +117,10 @@ impl Index {
                     let at = held.partition_point(|id| keys.name(*id) < key);
                     return before + u64::from(live(keys, &held[..at]));
                 }
-                Node::Inner(children) => {
-                    let at = child_of(keys, children, key);
-                    before += children[..at].iter().map(|child| u64::from(child.live)).sum::<u64>();
-                    node = children[at].node;
+                Node::Inner(inner) => {
+                    let at = inner.place_of(key);
+                    before += inner.children()[..at].iter().map(|child| u64::from(child.live)).sum::<u64>();
+                    node = inner.children()[at].node;
                 }
             }
         }
@@ -139,7 +130,7 @@ impl Index {
     pub(crate) fn live(&self, keys: &Keys) -> u64 {
         u64::from(match &self.nodes[self.root as usize] {
             Node::Leaf(held) => live(keys, held),
-            Node::Inner(children) => children.iter().map(|child| child.live).sum(),
+            Node::Inner(inner) => inner.live(),
         })
     }
 
@@ -154,10 +145,10 @@ impl Index {
                     way.push((node, held.partition_point(|id| keys.name(*id) < key)));
                     break;
                 }
-                Node::Inner(children) => {
-                    let at = child_of(keys, children, key);
+                Node::Inner(inner) => {
+                    let at = inner.place_of(key);
                     way.push((node, at + 1));
-                    node = children[at].node;
+                    node = inner.children()[at].node;
                 }
             }
         }
@@ -172,7 +163,7 @@ impl Index {
                         }
                         None => None,
                     },
-                    Node::Inner(children) => children.get(*at).map(|child| child.node),
+                    Node::Inner(inner) => inner.children().get(*at).map(|child| child.node),
                 };
                 match below {
                     Some(below) => {
@@ -196,88 +187,91 @@ impl Index {
                 // Keys that come in order would leave every leaf half empty.
                 let kept = if at == WIDTH - 1 { WIDTH * 7 / 8 } else { WIDTH / 2 };
                 let upper = (held.len() >= WIDTH).then(|| held.split_off(kept))?;
-                let (low, live) = (upper[0], live(keys, &upper));
-                return Some(Child { node: self.add(Node::Leaf(upper)), low, live });
+                let separator = separator(keys.name(held[kept - 1]), keys.name(upper[0]));
+                let live = live(keys, &upper);
+                return Some(Child { node: self.add(Node::Leaf(upper)), separator, live });
             }
-            Node::Inner(children) => {
-                let at = child_of(keys, children, key);
-                children[at].live += u32::from(keys.is_live(id));
-                if at == 0 && key < keys.name(children[0].low) {
-                    children[0].low = id;
-                }
-                (at, children[at].node)
+            Node::Inner(inner) => {
+                let at = inner.place_of(key);
+                *inner.live_mut(at) += u32::from(keys.is_live(id));
+                (at, inner.children()[at].node)
             }
         };
         let split = self.insert_in(keys, next, id, key)?;
-        let children = self.children(node);
-        children[at].live -= split.live;
-        children.insert(at + 1, split);
-        let upper = (children.len() > WIDTH).then(|| children.split_off(WIDTH / 2))?;
-        let (low, live) = (upper[0].low, upper.iter().map(|child| child.live).sum());
-        Some(Child { node: self.add(Node::Inner(upper)), low, live })
+        let upper = self.inner(node).edit(|children| {
+            children[at].live -= split.live;
+            children.insert(at + 1, split);
+            (children.len() > WIDTH).then(|| children.split_off(WIDTH / 2))
+        })?;
+        Some(self.add_inner(upper))
     }
 
-    /// Returns the smallest key of the subtree, or `None` if it is empty.
-    fn remove_in(&mut self, keys: &Keys, node: u32, key: &[u8], lived: u32) -> Option<KeyId> {
+    fn remove_in(&mut self, keys: &Keys, node: u32, key: &[u8], lived: u32) {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
                 if let Ok(at) = held.binary_search_by(|other| keys.name(*other).cmp(key)) {
                     held.remove(at);
                 }
-                return held.first().copied();
+                return;
             }
-            Node::Inner(children) => {
-                let at = child_of(keys, children, key);
-                children[at].live -= lived;
-                (at, children[at].node)
+            Node::Inner(inner) => {
+                let at = inner.place_of(key);
+                *inner.live_mut(at) -= lived;
+                (at, inner.children()[at].node)
             }
         };
-        let low = self.remove_in(keys, next, key, lived);
-        match low {
-            Some(low) => self.children(node)[at].low = low,
-            None => {
-                self.free.push(next);
-                self.children(node).remove(at);
-            }
+        self.remove_in(keys, next, key, lived);
+        if self.width(next) == 0 {
+            self.free.push(next);
+            self.inner(node).edit(|children| children.remove(at));
         }
         self.merge(node, at);
-        self.children(node).first().map(|child| child.low)
     }
 
     /// Merges a node with its right neighbour if both fit into half a node.
     fn merge(&mut self, node: u32, at: usize) {
-        let children = self.children(node);
+        let children = self.inner(node).children();
         if at + 1 >= children.len() {
             return;
         }
-        let (left, right) = (children[at], children[at + 1]);
-        if self.width(left.node) + self.width(right.node) > WIDTH / 2 {
+        let (left, right) = (children[at].node, children[at + 1].node);
+        if self.width(left) + self.width(right) > WIDTH / 2 {
             return;
         }
-        let taken = std::mem::replace(&mut self.nodes[right.node as usize], Node::Inner(Vec::new()));
-        match (&mut self.nodes[left.node as usize], taken) {
+        let right = self.inner(node).edit(|children| children.remove(at + 1));
+        let taken = std::mem::replace(&mut self.nodes[right.node as usize], Node::Leaf(Vec::new()));
+        match (&mut self.nodes[left as usize], taken) {
             (Node::Leaf(keys), Node::Leaf(more)) => keys.extend(more),
-            (Node::Inner(children), Node::Inner(more)) => children.extend(more),
+            (Node::Inner(inner), Node::Inner(more)) => {
+                let mut more = more.into_children();
+                more[0].separator = right.separator;
+                inner.edit(|children| children.extend(more));
+            }
             _ => unreachable!("siblings are of one kind"),
         }
         self.free.push(right.node);
-        let children = self.children(node);
-        children[at].live += right.live;
-        children.remove(at + 1);
+        *self.inner(node).live_mut(at) += right.live;
     }
 
     fn width(&self, node: u32) -> usize {
         match &self.nodes[node as usize] {
             Node::Leaf(keys) => keys.len(),
-            Node::Inner(children) => children.len(),
+            Node::Inner(inner) => inner.children().len(),
         }
     }
 
-    fn children(&mut self, node: u32) -> &mut Vec<Child> {
+    fn inner(&mut self, node: u32) -> &mut Inner {
         match &mut self.nodes[node as usize] {
-            Node::Inner(children) => children,
+            Node::Inner(inner) => inner,
             Node::Leaf(_) => unreachable!("only an inner node has children"),
         }
+    }
+
+    fn add_inner(&mut self, children: Vec<Child>) -> Child {
+        let separator = children[0].separator.clone();
+        let inner = Inner::new(children);
+        let live = inner.live();
+        Child { node: self.add(Node::Inner(Box::new(inner))), separator, live }
     }
 
     fn add(&mut self, node: Node) -> u32 {
@@ -288,10 +282,6 @@ impl Index {
         self.nodes.push(node);
         self.nodes.len() as u32 - 1
     }
-}
-
-fn child_of(keys: &Keys, children: &[Child], key: &[u8]) -> usize {
-    children[1..].partition_point(|child| keys.name(child.low) <= key)
 }
 
 fn live(keys: &Keys, held: &[KeyId]) -> u32 {

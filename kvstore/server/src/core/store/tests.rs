@@ -222,3 +222,26 @@ fn a_large_tree_keeps_order_and_counts() {
     assert_eq!(read(&store, &all, store.revision()).len() as i64, left);
     assert_eq!(store.count(&all, store.revision()), left);
 }
+
+/// Inner nodes merge only when thousands of keys go, and the keys that return must then find their places again.
+#[test]
+fn a_large_tree_that_shrinks_and_grows_finds_each_key() {
+    let (mut store, count) = (Store::new(), 12_000);
+    let name = |number: u32| Bytes::from(format!("{:08}", number * 7_919 % count));
+    let all = Span::new(Bytes::from_static(b"0"), Bytes::from_static(&[0]));
+    for kept_every in [50, 700] {
+        for number in 0..count {
+            store.put(&name(number), b"v", 0, 0);
+            store.commit();
+        }
+        let found = read(&store, &all, store.revision());
+        assert!(found.len() == count as usize && found.windows(2).all(|pair| pair[0].0 < pair[1].0));
+        for number in (0..count).filter(|number| number % kept_every != 0) {
+            assert_eq!(store.delete(&Span::new(name(number), Bytes::new()), 0).len(), 1, "key {number} is not found");
+            store.commit();
+        }
+        store.compact(store.revision()).unwrap();
+        assert!(store.sweep(usize::MAX));
+        assert_eq!(store.count(&all, store.revision()), i64::from(count.div_ceil(kept_every)));
+    }
+}
