@@ -4,6 +4,8 @@ use std::process::Command;
 use std::time::Duration;
 
 use anyhow::ensure;
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
 use tempfile::TempDir;
 use testbed::{Binaries, wait_until};
 
@@ -88,6 +90,32 @@ impl Machines {
         added.lines().last().unwrap().split_once(' ').unwrap().1.to_owned()
     }
 
+    fn pid(&self, number: usize) -> Pid {
+        Pid::from_raw(self.running[number - 1].as_ref().unwrap().id().cast_signed())
+    }
+
+    fn anonymous_kilobytes(&self, number: usize) -> u64 {
+        let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid(number))).unwrap();
+        status.lines().find_map(|line| line.strip_prefix("RssAnon:")?.trim().strip_suffix(" kB")?.parse().ok()).unwrap()
+    }
+
+    fn snapshots_taken(&self, number: usize) -> usize {
+        let log = std::fs::read_to_string(self.path(&format!("m{number}.log"))).unwrap();
+        log.matches("took the leader's snapshot").count()
+    }
+
+    /// Sends the first member so many transactions, each with so many keys of 10 KB.
+    fn write(&self, prefix: &str, transactions: usize, keys: usize) {
+        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build().unwrap();
+        runtime.block_on(async {
+            let mut store = etcd_client::Client::connect([format!("{}.1:2379", self.network)], None).await.unwrap();
+            for batch in 0..transactions {
+                let put = |number| etcd_client::TxnOp::put(format!("{prefix}/{batch}/{number}"), [b'v'; 10_000], None);
+                store.txn(etcd_client::Txn::new().and_then(Vec::from_iter((0..keys).map(put)))).await.unwrap();
+            }
+        });
+    }
+
     fn path(&self, name: &str) -> String {
         self.folder.path().join(name).display().to_string()
     }
@@ -156,4 +184,33 @@ fn a_restored_store_starts_alone_and_grows() {
     machines.start_without_list(1, "--initial-advertise-peer-urls=http://127.0.40.1:2480");
     machines.kill(2);
     assert!(machines.ask(1, "get greeting").contains("hello"));
+}
+
+/// Regression: it kept the memory of its old data too, so a limit that fitted the data killed it whenever it caught up.
+#[test]
+fn a_member_that_has_taken_a_snapshot_gives_its_old_memory_back() {
+    let (_shared, mut machines) = (crate::share_machine(), Machines::new("127.0.41"));
+    machines.start_without_list(
+        1,
+        "--listen-peer-urls=http://127.0.41.1:2380 --initial-advertise-peer-urls=http://127.0.41.1:2380 --snapshot-catchup-entries=1",
+    );
+    machines.ask(1, "set --key greeting --value hello");
+    machines.write("large", 40, 100);
+    let flags = machines.add(2);
+    machines.start_without_list(2, &flags);
+    machines.ask(2, "get greeting");
+    let before = machines.anonymous_kilobytes(2);
+
+    kill(machines.pid(2), Signal::SIGSTOP).unwrap();
+    // The leader keeps its entries for a member that it has heard within an election's time.
+    std::thread::sleep(Duration::from_secs(2));
+    // More than the messages that may be on their way to it.
+    machines.write("small", 100, 1);
+    kill(machines.pid(2), Signal::SIGCONT).unwrap();
+    wait_until("it takes a second snapshot, and frees the first", WITHIN, || {
+        let (taken, after) = (machines.snapshots_taken(2), machines.anonymous_kilobytes(2));
+        ensure!(taken == 2 && after < before * 13 / 10, "{taken} snapshots, {before} kB before and {after} kB now");
+        Ok(())
+    })
+    .unwrap();
 }
