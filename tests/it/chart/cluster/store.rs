@@ -1,5 +1,6 @@
 //! The chart's store finds nodes for its members, replaces those that are lost, and its clients find them.
 
+mod disks;
 pub(super) mod pod;
 mod snapshots;
 mod users;
@@ -152,8 +153,8 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         cluster.install(users::PER_NODE)?;
         pods.clear();
         let mut pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
-        let _placer = c.start_placer()?;
-        has_voters(cluster, &[a, b, c])?;
+        placer = c.start_placer()?;
+        let before = has_voters(cluster, &[a, b, c])?.to_string();
         ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
         ensure!(!takes(cluster, FIRST_PORT)?, "the first new pod would not find the others");
         // As after a rollback, which the chart cannot refuse.
@@ -165,6 +166,9 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         replace("--peer-port=12380", "--peer-port=12390")?;
         ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
         replace("--peer-port=12390", "--peer-port=12380")?;
+        let _placer =
+            disks::a_reinstall_takes_the_latest_disk(cluster, [a, b, c], &mut pods, placer).context("reinstall")?;
+        disks::an_older_record_loses_nothing(cluster, [a, b, c], &before).context("an older record")?;
         snapshots::a_restore_leaves_one_store(cluster, [a, b, c], &mut pods).context("snapshots")?;
         users::each_node_has_its_own(cluster, [a, b, c]).context("users")
     })();

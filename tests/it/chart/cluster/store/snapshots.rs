@@ -11,6 +11,7 @@ const DATA: &str = "/var/lib/causeway-store/data";
 /// `pods` are those of the machines, which have a voter each.
 pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], pods: &mut [Vec<Pod>]) -> Result<()> {
     let [a, b, c] = all;
+    a.kvstore("set --key causeway/v1/east/nodes/east-1 --value {}")?;
     let snapshot = back_up(cluster, a)?;
     let is_restored = |before: Value| {
         testbed::wait_until("all members are new", super::SETTLE, || {
@@ -28,6 +29,9 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
     let restore = |bytes| b.in_store_pod("restore-store", &format!("--data-dir={DATA} --bytes={bytes} <{snapshot}"));
     let refusal = restore(bytes / 2).err().context("half a snapshot is restored")?;
     ensure!(format!("{refusal:#}").contains("nothing is changed") && members(cluster)? == before, "{refusal:#}");
+    let in_west = format!("--data-dir={DATA} --bytes={bytes} --cluster-name=west <{snapshot}");
+    let refusal = b.in_store_pod("restore-store", &in_west).err().context("that of another cluster is restored")?;
+    ensure!(format!("{refusal:#}").contains("is of cluster east") && members(cluster)? == before, "{refusal:#}");
     restore(bytes)?;
     is_restored(before).context("in the pod")?;
 

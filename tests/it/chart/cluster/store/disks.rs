@@ -1,0 +1,44 @@
+//! The record is lost or old, and the store goes on from what its disks have. Each machine has a voter before and after.
+
+use anyhow::{Result, ensure};
+use testbed::wait_until;
+
+use super::pod::{Machine, Pod};
+use super::{CORE, Cluster, RECORD, SETTLE, empty_the_record, has_voters, members};
+
+/// Regression: the member that had been off founded the store. Returns the new placer.
+pub(super) fn a_reinstall_takes_the_latest_disk(
+    cluster: &Cluster,
+    all: [&Machine; 3],
+    pods: &mut [Vec<Pod>],
+    placer: Pod,
+) -> Result<Pod> {
+    let [_, b, c] = all;
+    pods[0].clear();
+    wait_until("two take a write", SETTLE, || b.kvstore("set --key latest --value kept"))?;
+    drop(placer);
+    pods.iter_mut().for_each(Vec::clear);
+    empty_the_record(cluster)?;
+    for (pod, machine) in pods.iter_mut().zip(all) {
+        *pod = machine.start_store()?;
+    }
+    let placer = c.start_placer()?;
+    has_voters(cluster, &all)?;
+    all.iter().try_for_each(|machine| machine.kvstore("get latest").map(drop))?;
+    Ok(placer)
+}
+
+/// Regression: each pod said that its data was gone, and an empty store began. `before` is the annotation from before a founding.
+pub(super) fn an_older_record_loses_nothing(cluster: &Cluster, all: [&Machine; 3], before: &str) -> Result<()> {
+    let path = format!("{CORE}/{RECORD}");
+    let mut record = cluster.api.get(&path)?;
+    record["metadata"]["annotations"]["causeway/members"] = before.into();
+    cluster.api.request("PUT", &path, Some(&record.to_string()))?;
+    let before: serde_json::Value = serde_json::from_str(before)?;
+    wait_until("all members are new", SETTLE, || {
+        let now = members(cluster)?;
+        ensure!(all.iter().all(|it| now[it.name]["id"] != before[it.name]["id"]), "{now}");
+        Ok(())
+    })?;
+    has_voters(cluster, &all).map(drop)
+}
