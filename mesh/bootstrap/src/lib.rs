@@ -45,8 +45,8 @@ pub use member::{Membership, membership, node_address, options_of};
 pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
-    Answering, FormerData, MemberCount, OtherServer, Promotion, ServerKit, admit_servers, ask_members, become_server,
-    count_members, known_peer_urls, may_have_other_servers, member_name, original_server, other_servers,
+    Answering, FormerData, KnownServer, MemberCount, Promotion, ServerKit, admit_servers, ask_members, become_server,
+    count_members, known_peer_urls, known_servers, may_have_other_servers, member_name, original_server,
     prepare_removal, promote_learners, rejoin, remove_own_member, set_data_aside, store_ids, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};

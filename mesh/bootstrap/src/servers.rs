@@ -40,7 +40,7 @@ pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub(crate) use recovery::note_move;
 pub use recovery::{
-    Answering, FormerData, OtherServer, ask_members, known_peer_urls, original_server, other_servers, rejoin,
+    Answering, FormerData, KnownServer, ask_members, known_peer_urls, known_servers, original_server, rejoin,
     set_data_aside, store_ids,
 };
 pub(crate) use renewal::keep_renewing;

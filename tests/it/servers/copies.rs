@@ -13,6 +13,7 @@ const RETIRED: &str = "cat /var/lib/causeway-store/retired";
 pub(super) fn take_an_image(hosts: &Hosts) -> Result<()> {
     let image = "systemctl stop causeway-store
          tar -C / -cf /mnt/image.tar etc/causeway/store.yaml var/lib/causeway-store/
+         tar -C / -cf /mnt/early-etc.tar etc/causeway
          systemctl start causeway-store";
     hosts.host("a1")?.run(image).map(drop)
 }
@@ -62,6 +63,20 @@ pub(super) fn a_restore_on_an_early_image_stops_the_others(hosts: &Hosts) -> Res
     has_voters(a1, &["a1", "a2", "a3"])
 }
 
+/// Regression: the only server that the copy knew stopped, and the two others went on.
+pub(super) fn a_recovery_with_an_early_copy_stops_the_later_servers(hosts: &Hosts) -> Result<()> {
+    let servers = [hosts.host("a1")?, hosts.host("a2")?, hosts.host("a3")?];
+    servers[0].run("causeway kvstore snapshot save /mnt/store.snapshot")?;
+    servers.iter().try_for_each(|host| host.lose())?;
+    hosts.host("b1")?.run(
+        "tar -C / -xf /mnt/early-etc.tar; causeway recover --snapshot /mnt/store.snapshot --address 192.168.50.35",
+    )?;
+    for host in servers {
+        host.run("ip link set eth0 up; systemctl start causeway-store || true")?;
+    }
+    servers.iter().try_for_each(|host| says(host, RETIRED, |reason| reason.contains("replaced by a recovery")))
+}
+
 /// Regression: `join --server` and `leave` removed the member of the original.
 pub(super) fn a_clone_leaves_its_original_alone(hosts: &Hosts) -> Result<()> {
     let (a3, b1) = (hosts.host("a3")?, hosts.host("b1")?);
@@ -74,12 +89,14 @@ pub(super) fn a_clone_leaves_its_original_alone(hosts: &Hosts) -> Result<()> {
     has_voters(a3, &["a1", "a2", "a3"])
 }
 
-/// Regression: the original went on under the same ID when it returned.
+/// Regression: the original went on under the same ID when it returned. While it ran, the copy stopped it without a word.
 pub(super) fn a_copy_that_moves_stops_its_original(hosts: &Hosts) -> Result<()> {
     let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
-    a1.run("systemctl stop causeway-store; tar -C / -cf /mnt/copy.tar etc/causeway var/lib/causeway-store/")?;
+    a1.run("systemctl stop causeway-store; tar -C / -cf /mnt/copy.tar etc/causeway var/lib/causeway-store/; systemctl start causeway-store")?;
+    b1.run("tar -C / -xf /mnt/copy.tar")?;
+    refuses(b1, "causeway up --address 192.168.50.35", "nothing is changed: this host has the files of the server at")?;
     a1.lose()?;
-    b1.run("tar -C / -xf /mnt/copy.tar; causeway up --address 192.168.50.35")?;
+    b1.run("causeway up --address 192.168.50.35")?;
     a1.run("ip link set eth0 up; systemctl start causeway-store || true")?;
     says(a1, RETIRED, |reason| reason.contains("replaced by a recovery"))
 }

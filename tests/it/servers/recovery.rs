@@ -175,6 +175,7 @@ fn a_new_machine_takes_the_place_of_all_servers() {
         .stage("a cluster", begin)
         .stage("an image", copies::take_an_image)
         .stage("three servers", grow)
+        .destructive_step("an early copy", |hosts| copies::a_recovery_with_an_early_copy_stops_the_later_servers(hosts))
         .stage("the image returns", copies::an_image_from_before_there_were_servers_stops)
         .step("a removed server's image", copies::the_image_of_a_removed_server_stops)
         .step("a restore on the image", copies::a_restore_on_an_early_image_stops_the_others)

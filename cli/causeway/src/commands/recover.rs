@@ -13,9 +13,9 @@ use std::time::Duration;
 use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
-use kvstore_server::{FormerMembers, RecoverError};
+use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 
-use self::objections::{losses, may_change_soon, objection, would_go_on};
+use self::objections::{Position, losses, may_change_soon, objection, would_go_on};
 use self::survey::Survey;
 use super::host::{self, Host};
 use super::snapshot_origin::check_origin;
@@ -151,10 +151,11 @@ impl Recovery {
             survey = Survey::take(layout).await?;
         }
         let Survey { members, silent, obstacle } = survey;
-        let own = members.iter().find(|member| member.is_own).map(|member| member.revision);
-        let kept = match saved.or(own) {
-            Some(revision) => revision,
-            None => stored_revision(&data).await?,
+        let own = members.iter().filter(|member| member.is_own).max_by_key(|member| member.log_end).map(Position::of);
+        let kept = match (saved, own) {
+            (Some(revision), _) => Position { cluster_id: 0, revision, log_end: None },
+            (None, Some(own)) => own,
+            (None, None) => stored_position(&data).await?,
         };
         if let Some(host) = would_go_on(&members) {
             bail!(
@@ -179,7 +180,13 @@ impl Recovery {
                 silent.join(", ")
             );
         }
-        eprintln!("{}", losses(&members, kept));
+        eprintln!("{}", losses(&members, kept.revision));
+        if matches!(source, Source::Nothing) {
+            eprintln!(
+                "warning: a machine without a copy of the applied objects enforces none of their policies. Copy \
+                 /var/lib/causeway/applied.json from a host that has them to this server, and `causeway apply -f` it"
+            );
+        }
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
         cluster_ids.extend(members.iter().map(|member| member.cluster_id));
         let peer_urls = bootstrap::known_peer_urls(layout)?;
@@ -194,7 +201,7 @@ impl Recovery {
     }
 
     /// For an only member that moves to another address. This machine may be a copy, whose original must stop when it returns.
-    pub(super) fn of_move(layout: &Layout, options: &SetupOptions) -> Result<Option<Self>> {
+    pub(super) async fn of_move(layout: &Layout, options: &SetupOptions) -> Result<Option<Self>> {
         let may_move = options.address.is_some() && options.is_only_member && layout.store().exists();
         if !may_move || bootstrap::lost_address(layout)?.is_none() {
             return Ok(None);
@@ -204,6 +211,16 @@ impl Recovery {
         if !kvstore_server::has_member(&data)? {
             return Ok(None);
         }
+        let members = Survey::take(layout).await?.members;
+        if let Some(Answering { host, .. }) = members.iter().find(|member| !member.is_own) {
+            bail!(
+                "nothing is changed: this host has the files of the server at {host}, whose store runs. To take its place and lose its \
+                 later writes, run `causeway recover --force` with this --address"
+            );
+        }
+        eprintln!(
+            "if this machine is a copy, its original stops when it returns, and the writes since the copy are lost"
+        );
         Ok(Some(Self {
             former_members: FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?),
             data,
@@ -279,7 +296,7 @@ fn stopped_by_unknown_store(layout: &Layout, data: &Path) -> Option<String> {
 }
 
 /// That of a member that does not answer. systemd starts one that fails again and again, and each time it has the lock for a moment.
-async fn stored_revision(data: &Path) -> Result<i64> {
+async fn stored_position(data: &Path) -> Result<Position> {
     let began = runtime::now();
     loop {
         match tokio::task::block_in_place(|| kvstore_server::inspect(data)) {
@@ -289,7 +306,10 @@ async fn stored_revision(data: &Path) -> Result<i64> {
                     "nothing is changed: this server's member runs but does not answer. Run `systemctl stop {UNIT}` first"
                 )
             }
-            Ok(stored) => return Ok(stored.revision),
+            Ok(StoredMember { cluster_ids, revision, log_end, .. }) => {
+                let cluster_id = cluster_ids.last().copied().unwrap_or_default();
+                return Ok(Position { cluster_id, revision, log_end: Some(log_end) });
+            }
             Err(error) => {
                 return Err(error).context("nothing is changed: use another server, or give --snapshot or --empty");
             }
@@ -297,11 +317,11 @@ async fn stored_revision(data: &Path) -> Result<i64> {
     }
 }
 
-/// Why this server need not go on without data. `answered` is the revision of its member, if that runs.
-async fn own_data(answered: Option<i64>, data: &Path) -> Option<String> {
+/// Why this server need not go on without data. `answered` is what its member has said, if that runs.
+async fn own_data(answered: Option<Position>, data: &Path) -> Option<String> {
     let revision = match answered {
-        Some(revision) => revision,
-        None => stored_revision(data).await.ok()?,
+        Some(position) => position.revision,
+        None => stored_position(data).await.ok()?.revision,
     };
     (revision > EMPTY_REVISION).then(|| format!("this server has the data of revision {revision}: leave out --empty"))
 }

@@ -57,7 +57,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     };
     if args.force_new_cluster {
         Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out()?;
-    } else if let Some(moving) = Recovery::of_move(&layout, &options)? {
+    } else if let Some(moving) = Recovery::of_move(&layout, &options).await? {
         match moving.change_data() {
             Err(error) if matches!(error.downcast_ref(), Some(RecoverError::Locked(_))) => eprintln!(
                 "the store was started by hand and still runs, so it keeps its ID: if this machine is a copy, keep the original off"
@@ -71,7 +71,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
 /// False if that is not known.
 fn is_only_member(layout: &Layout) -> bool {
     let stored = || kvstore_server::inspect(&super::downgrade::data_dir(layout).ok()?).ok();
-    !bootstrap::may_have_other_servers(layout) || stored().is_some_and(|stored| stored.other_members == 0)
+    !bootstrap::may_have_other_servers(layout) || stored().is_some_and(|stored| stored.other_members.is_empty())
 }
 
 /// Writes what is missing, starts the processes, and prints the command for other hosts.

@@ -19,6 +19,13 @@ pub struct Statement {
     pub peer_urls: Vec<String>,
 }
 
+impl Statement {
+    /// Whether it is the answer of a member that stops. [`peer_urls`](Self::peer_urls) then has all its other members.
+    pub fn is_last(&self) -> bool {
+        self.witness.is_none()
+    }
+}
+
 /// A connection to one member, with the certificate of root.
 pub struct Witness(Grpc<Channel>);
 

@@ -9,6 +9,9 @@ use prost::Message;
 
 use super::{Core, Halt, SecondStore, history::Tip, members::Member};
 
+/// Removed members that a statement names, at most.
+const MAX_REMOVED: usize = 64;
+
 /// Both the request and the answer.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Statement {
@@ -42,12 +45,17 @@ pub(crate) struct Witness {
     second_stores: Vec<u64>,
     #[prost(string, repeated, tag = "8")]
     client_urls: Vec<String>,
+    /// The members that its store has removed last. Their images may elect a leader among themselves.
+    #[prost(uint64, repeated, tag = "9")]
+    removed: Vec<u64>,
 }
 
 impl Core {
     /// What this member knows, for the members that it does not hear.
     pub(super) fn statement(&self, now: Instant) -> Statement {
-        let silent = self.others().filter(|id| !self.is_active(now, *id)).filter_map(|id| self.state.members.get(id));
+        // One that stops cannot tell the others why, so the caller must.
+        let is_untold = |id: &u64| self.stopped.is_some() || !self.is_active(now, *id);
+        let untold = self.others().filter(is_untold).filter_map(|id| self.state.members.get(id));
         let witness = Witness {
             cluster: self.state.cluster,
             member: self.state.member,
@@ -57,10 +65,11 @@ impl Core {
             tip: self.tip(),
             second_stores: self.warnings.second_clusters().collect(),
             client_urls: self.options.own.client_urls.clone(),
+            removed: self.state.members.removed.iter().rev().take(MAX_REMOVED).copied().collect(),
         };
         Statement {
             witness: self.stopped.is_none().then_some(witness),
-            peer_urls: silent.flat_map(|member| member.peer_urls.clone()).collect(),
+            peer_urls: untold.flat_map(|member| member.peer_urls.clone()).collect(),
         }
     }
 
@@ -73,7 +82,11 @@ impl Core {
             if self.has_always_been_alone() {
                 self.stopped.get_or_insert(Halt::ForgottenMembers { member, witness: witness.member });
             }
-            return self.check_only_voter(witness.member, &witness.tip);
+            self.check_only_voter(witness.member, &witness.tip);
+            if witness.removed.contains(&member) {
+                self.stopped.get_or_insert(Halt::Removed);
+            }
+            return;
         }
         if witness.replaces.contains(&cluster) && !self.may_have_removed(witness) {
             self.stopped.get_or_insert(Halt::Replaced { at: member, cluster: witness.cluster });

@@ -138,6 +138,13 @@ impl Handle {
         self.shared_core.lock().core.leader()
     }
 
+    /// Term and index of the last entry.
+    pub(crate) fn log_end(&self) -> (u64, u64) {
+        let locked = self.shared_core.lock();
+        let consensus = locked.core.consensus();
+        (consensus.term_at(consensus.last_index()).unwrap_or_default(), consensus.last_index())
+    }
+
     pub(crate) fn revision(&self) -> i64 {
         self.shared_core.lock().core.state().store.revision()
     }

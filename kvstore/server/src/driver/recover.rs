@@ -50,7 +50,10 @@ pub struct StoredMember {
     /// That of its cluster, after those which that has replaced.
     pub cluster_ids: Vec<u64>,
     pub revision: i64,
-    pub other_members: usize,
+    /// Term and index of its last entry.
+    pub log_end: (u64, u64),
+    /// Their names. One that has never started has an empty one.
+    pub other_members: Vec<String>,
     pub is_removed: bool,
 }
 
@@ -84,6 +87,17 @@ pub enum RecoverError {
     LaterWrites { member: u64 },
     #[error("the other members cannot be asked")]
     Ask(#[source] std::io::Error),
+}
+
+impl RecoverError {
+    /// Whether the files themselves are at fault, and not a disk that is full or fails for a while.
+    pub fn is_damage(&self) -> bool {
+        match self {
+            Self::Disk(error) => matches!(error.downcast_ref(), Some(DiskError::Damaged { .. })),
+            Self::Checkpoint { .. } | Self::Raft(_) => true,
+            _ => false,
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -153,10 +167,12 @@ pub fn force_new_cluster(data_dir: &Path, replaced: &[u64]) -> Result<(), Recove
 /// As [`force_new_cluster`].
 pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
     let (_dir, Stored { state, .. }) = open_stopped(data_dir)?;
+    let others = state.members.rows.iter().filter(|member| member.id != state.member);
     Ok(StoredMember {
         cluster_ids: state.former_clusters.iter().copied().chain([state.cluster]).collect(),
         revision: state.store.revision(),
-        other_members: state.members.rows.iter().filter(|member| member.id != state.member).count(),
+        log_end: (state.applied_term, state.applied),
+        other_members: others.map(|member| member.name.clone()).collect(),
         is_removed: state.members.removed.contains(&state.member),
     })
 }

@@ -63,7 +63,7 @@ fn check(state: &State, views: &[(&Member, &View)]) -> Result<(), RecoverError> 
     if let Some((member, _)) = views.iter().find(|(_, view)| is_majority || ![0, state.member].contains(&view.leader)) {
         return Err(RecoverError::StillWorks { member: member.id });
     }
-    match views.iter().find(|(_, view)| view.revision > state.store.revision()) {
+    match views.iter().find(|(_, view)| view.log_end > Some((state.applied_term, state.applied))) {
         Some((member, _)) => Err(RecoverError::LaterWrites { member: member.id }),
         None => Ok(()),
     }

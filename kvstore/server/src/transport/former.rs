@@ -13,7 +13,7 @@ use std::{
     time::{Duration, UNIX_EPOCH},
 };
 
-use tokio::task::JoinSet;
+use tokio::{sync::mpsc, task::JoinSet};
 
 use super::{
     Network,
@@ -24,6 +24,8 @@ use crate::core::SecondStore;
 /// In the data directory: the time of the recovery, and their peer URLs, a line each. It is removed when each has a member of this cluster.
 const FILE: &str = "former-members";
 const TIME: &str = "# recovered at ";
+/// Former members that are called because others have named them, at most.
+const MAX_URLS: usize = 64;
 const EVERY: Duration = Duration::from_secs(2);
 
 /// What the file says.
@@ -70,19 +72,36 @@ impl FormerMembers {
 
 pub(super) async fn call_all(network: Arc<Network>) {
     let former = network.former.wait().await;
-    if let Err(error) = former.write(&network.options.data_dir) {
-        tracing::warn!(%error, "cannot save the list of former members");
+    save(&network, former);
+    let (named, mut names) = mpsc::channel(MAX_URLS);
+    let start = |url: &String| call(network.clone(), url.clone(), named.clone());
+    let (mut calling, mut all): (JoinSet<()>, _) = (former.urls.iter().map(start).collect(), former.clone());
+    while !calling.is_empty() {
+        tokio::select! {
+            _ = calling.join_next() => {}
+            Some(url) = names.recv() => {
+                if all.urls.len() < MAX_URLS && all.urls.insert(url.clone()) {
+                    calling.spawn(start(&url));
+                    save(&network, &all);
+                }
+            }
+        }
     }
-    let calling: JoinSet<()> = former.urls.iter().map(|url| call(network.clone(), url.clone())).collect();
-    calling.join_all().await;
     let file = network.options.data_dir.join(FILE);
     if let Err(error) = fs::remove_file(&file) {
         tracing::warn!(%error, file = %file.display(), "cannot remove the list of former members");
     }
 }
 
-/// It goes on after the member has stopped, because its disk may come back from a copy.
-async fn call(network: Arc<Network>, url: String) {
+fn save(network: &Network, former: &FormerMembers) {
+    if let Err(error) = former.write(&network.options.data_dir) {
+        tracing::warn!(%error, "cannot save the list of former members");
+    }
+}
+
+/// It goes on after the member has stopped, because its disk may come back from a copy. `named` gets the peer URLs of a replaced store's
+/// members, some of which may have joined after the recovered data was saved.
+async fn call(network: Arc<Network>, url: String, named: mpsc::Sender<String>) {
     let (cluster, former) = (network.options.identity.cluster_id, network.former.wait().await);
     loop {
         // A new member learns them with its first snapshot.
@@ -90,6 +109,11 @@ async fn call(network: Arc<Network>, url: String) {
         let (from, peer_urls) = (network.options.identity.member_id, network.options.peer_urls.clone());
         let hello = Hello { cluster, from, peer_urls, replaces, ..Hello::new(Purpose::Members) };
         let welcome = network.options.dialer.connect(&url, &hello).await.ok().map(|(_, welcome)| welcome);
+        let replaced = welcome.iter().filter(|welcome| hello.replaces.contains(&welcome.cluster));
+        for url in replaced.flat_map(|welcome| &welcome.members).flat_map(|member| &member.peer_urls) {
+            // Fails only with more than are called.
+            drop(named.try_send(url.clone()));
+        }
         let has_joined = welcome.as_ref().is_some_and(|welcome| welcome.cluster == cluster);
         let working = welcome.filter(|welcome| !has_joined && welcome.leader != 0);
         let second = working.map(|other| SecondStore {

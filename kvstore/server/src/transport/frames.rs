@@ -74,6 +74,11 @@ pub(super) struct Welcome {
     /// What this member has applied. 0 from 0.3.0.
     #[prost(int64, tag = "8")]
     pub(super) revision: i64,
+    /// Of the last entry in its log. 0 from 0.3.0.
+    #[prost(uint64, tag = "9")]
+    pub(super) last_term: u64,
+    #[prost(uint64, tag = "10")]
+    pub(super) last_index: u64,
 }
 
 /// A [`Welcome`] that says no.

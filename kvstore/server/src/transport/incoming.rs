@@ -95,8 +95,19 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
     let former = network.former.get().cloned().unwrap_or_default();
     let (recovered_at, former_urls) = (former.recovered_at, former.urls.into_iter().collect());
-    let revision = if purpose == Ok(Purpose::Members) { network.handle.revision() } else { 0 };
-    let welcome = Welcome { refusal, cluster, members, replaces, leader, recovered_at, former_urls, revision };
+    let (revision, (last_term, last_index)) = (network.handle.revision(), network.handle.log_end());
+    let welcome = Welcome {
+        refusal,
+        cluster,
+        members,
+        replaces,
+        leader,
+        recovered_at,
+        former_urls,
+        revision,
+        last_term,
+        last_index,
+    };
     connection.send(&welcome, PATIENCE).await?;
     if purpose == Ok(Purpose::Messages) {
         network.addresses.lock().entry(hello.from).or_insert(hello.peer_urls);

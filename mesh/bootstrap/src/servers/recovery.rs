@@ -49,6 +49,8 @@ pub struct Answering {
     pub knows_this_server: bool,
     /// How many members of its store vote.
     pub voters: usize,
+    /// Term and index of its last entry, which it may not have applied. Only its peer port tells.
+    pub log_end: Option<(u64, u64)>,
 }
 
 /// What the data directory of a returning server has.
@@ -64,26 +66,32 @@ pub enum FormerData {
 
 /// A machine that has or had a member.
 #[derive(Debug, Clone)]
-pub struct OtherServer {
+pub struct KnownServer {
     /// Its address.
     pub host: String,
+    /// Whether it is this host.
+    pub is_own: bool,
     /// Where members call it.
     pub peer_url: String,
 }
 
-/// Those that this server has heard of.
+/// Those that this server has heard of, and itself.
 ///
 /// # Errors
 ///
 /// When this host's files or addresses cannot be read.
-pub fn other_servers(layout: &Layout) -> Result<Vec<OtherServer>> {
+pub fn known_servers(layout: &Layout) -> Result<Vec<KnownServer>> {
     if !may_have_other_servers(layout) {
         return Ok(Vec::new());
     }
     let own = own_addresses()?;
     let addresses = known_hosts(layout)?.into_iter().filter_map(|host| host.parse::<Ipv4Addr>().ok());
-    let others = addresses.filter(|address| !own.contains(&IpAddr::V4(*address)));
-    Ok(others.map(|address| OtherServer { host: address.to_string(), peer_url: peer_url(address) }).collect())
+    let server = |address: Ipv4Addr| KnownServer {
+        host: address.to_string(),
+        is_own: own.contains(&IpAddr::V4(address)),
+        peer_url: peer_url(address),
+    };
+    Ok(addresses.map(server).collect())
 }
 
 /// Asks each member that this server has heard of.
@@ -115,6 +123,7 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
                 has_leader: status.leader() != 0,
                 knows_this_server,
                 voters,
+                log_end: None,
             })
         }));
     }
@@ -188,6 +197,14 @@ pub(super) fn removed_peers(pki: &Path) -> Result<Vec<String>> {
 /// Notes a member's former address outside its data directory, which may be lost later.
 pub(crate) fn note_move(pki: &Path, Move { old, new }: Move) -> Result<()> {
     note_removed(pki, &peer_url(old), &peer_url(new))
+}
+
+/// Notes the members that one has named as it stopped. This server's files may be older than they are.
+pub(super) fn note_former_peers(pki: &Path, urls: &[String]) -> Result<()> {
+    let known = [removed_peers(pki)?.join("\n"), files::read(&pki.join(STORE_PEERS))?.unwrap_or_default()].join("\n");
+    let is_new = |url: &&String| known.lines().all(|line| line != *url) && host_of(url).parse::<IpAddr>().is_ok();
+    let new: Vec<&str> = urls.iter().filter(is_new).map(String::as_str).collect();
+    note_removed(pki, &new.join("\n"), "")
 }
 
 /// Takes the peer URLs from before a change and after it, a line each.

@@ -13,7 +13,7 @@ use tokio::task::JoinSet;
 use tokio::time::timeout;
 
 use super::ASKING;
-use super::recovery::{only_at, removed_peers};
+use super::recovery::{note_former_peers, only_at, removed_peers};
 use crate::first_host::host_of;
 
 const EVERY: Duration = Duration::from_secs(2);
@@ -43,6 +43,9 @@ async fn carry_statements(pki: &Path, own: &EtcdConfig) -> Result<()> {
         while let Some(told) = telling.join_next().await {
             // Mostly nothing runs there.
             if let Ok(Ok(answer)) = told? {
+                if answer.is_last() && !answer.peer_urls.is_empty() {
+                    note_former_peers(pki, &answer.peer_urls)?;
+                }
                 timeout(ASKING, witness.exchange(answer)).await??;
             }
         }

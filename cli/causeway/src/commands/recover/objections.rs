@@ -2,6 +2,28 @@
 
 use bootstrap::Answering;
 
+/// What this server's member has.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Position {
+    pub(super) cluster_id: u64,
+    pub(super) revision: i64,
+    pub(super) log_end: Option<(u64, u64)>,
+}
+
+impl Position {
+    pub(super) fn of(member: &Answering) -> Self {
+        Self { cluster_id: member.cluster_id, revision: member.revision, log_end: member.log_end }
+    }
+
+    /// As in an election, where that can be told: a member without a leader has not applied the end of its log.
+    fn is_behind(&self, other: &Answering) -> bool {
+        match (self.log_end, other.log_end) {
+            (Some(own), Some(theirs)) if self.cluster_id == other.cluster_id => own < theirs,
+            _ => self.revision < other.revision,
+        }
+    }
+}
+
 /// A member keeps its leader for a moment after it has lost the majority, and two without one may be electing it.
 pub(super) fn may_change_soon(members: &[Answering]) -> bool {
     let is_led_by_silent =
@@ -14,8 +36,8 @@ pub(super) fn would_go_on(members: &[Answering]) -> Option<&str> {
     members.iter().find(|member| !member.is_own && !member.knows_this_server).map(|member| member.host.as_str())
 }
 
-/// Why this is the wrong moment or the wrong server. `own_revision` is `None` for a snapshot, which is meant to be older.
-pub(super) fn objection(members: &[Answering], own_revision: Option<i64>) -> Option<String> {
+/// Why this is the wrong moment or the wrong server. `own` is `None` for a snapshot, which is meant to be older.
+pub(super) fn objection(members: &[Answering], own: Option<Position>) -> Option<String> {
     let others = || members.iter().filter(|member| !member.is_own);
     if let Some(working) = others().find(|member| member.has_leader) {
         return Some(format!(
@@ -30,16 +52,16 @@ pub(super) fn objection(members: &[Answering], own_revision: Option<i64>) -> Opt
                 .to_owned(),
         );
     }
-    if own_revision.is_none() && members.iter().any(|member| member.has_leader) {
+    if own.is_none() && members.iter().any(|member| member.has_leader) {
         return Some("the store works, and the snapshot would take the place of its data".to_owned());
     }
-    let (own, furthest) = (own_revision?, others().max_by_key(|member| member.revision)?);
-    (furthest.revision > own).then(|| {
-        format!(
-            "the member at {} has revision {}, and this one {own}: run the command there",
-            furthest.host, furthest.revision
-        )
-    })
+    let own = own?;
+    let furthest =
+        others().filter(|member| own.is_behind(member)).max_by_key(|member| (member.log_end, member.revision))?;
+    Some(format!(
+        "the member at {} has revision {}, and later writes than this one with revision {}: run the command there",
+        furthest.host, furthest.revision, own.revision
+    ))
 }
 
 pub(super) fn losses(members: &[Answering], kept: i64) -> String {
@@ -65,7 +87,20 @@ mod tests {
             has_leader,
             knows_this_server: true,
             voters: 1,
+            log_end: None,
         }
+    }
+
+    const AT_5: Option<Position> = Some(Position { cluster_id: 7, revision: 5, log_end: Some((2, 40)) });
+
+    /// Regression: with five voters, the survivor that had acknowledged a write showed the same revision as one that lacked it.
+    #[test]
+    fn the_end_of_a_log_counts_before_its_revision() {
+        let is_later = |revision, log_end| {
+            objection(&[Answering { log_end: Some(log_end), ..member("a2", revision, false) }], AT_5).is_some()
+        };
+        assert!(is_later(5, (2, 41)) && is_later(4, (3, 39)));
+        assert!(!is_later(5, (2, 40)) && !is_later(6, (1, 50)));
     }
 
     #[test]
@@ -77,13 +112,13 @@ mod tests {
 
     #[test]
     fn a_working_store_and_a_member_with_later_writes_are_objections() {
-        assert_eq!(objection(&[member("own", 5, true)], Some(5)), None, "a run that was cut short is repeated");
-        assert!(objection(&[member("a2", 5, true)], Some(5)).unwrap().contains("the store works"));
+        assert_eq!(objection(&[member("own", 5, true)], AT_5), None, "a run that was cut short is repeated");
+        assert!(objection(&[member("a2", 5, true)], AT_5).unwrap().contains("the store works"));
         assert!(objection(&[member("own", 5, true)], None).unwrap().contains("the store works"));
         let cut_off = Answering { voters: 3, ..member("own", 5, true) };
-        assert!(objection(&[cut_off], Some(5)).unwrap().contains("this server's member has a leader"));
+        assert!(objection(&[cut_off], AT_5).unwrap().contains("this server's member has a leader"));
         let survivors = [member("own", 5, false), member("a2", 9, false)];
-        assert!(objection(&survivors, Some(5)).unwrap().contains("run the command there"));
+        assert!(objection(&survivors, AT_5).unwrap().contains("run the command there"));
         assert_eq!(objection(&survivors, None), None);
         assert!(losses(&survivors, 3).contains("up to revision 9, which a2 has"));
     }

@@ -16,16 +16,23 @@ pub(super) struct Survey {
 
 impl Survey {
     pub(super) async fn take(layout: &Layout) -> Result<Self> {
-        let members = bootstrap::ask_members(layout).await?;
-        let mut unasked = bootstrap::other_servers(layout)?;
-        unasked.retain(|server| members.iter().all(|member| member.host != server.host));
-        let urls = unasked.iter().map(|server| server.peer_url.clone()).collect();
+        let servers = bootstrap::known_servers(layout)?;
+        let urls = servers.iter().map(|server| server.peer_url.clone()).collect();
+        let tls = peer_tls(layout);
+        let (members, answers) =
+            tokio::join!(bootstrap::ask_members(layout), kvstore_server::ask_at_peer_ports(&tls, urls));
         // Without certificates that it can use, this server stops nobody at a peer port either.
-        let answers = kvstore_server::ask_at_peer_ports(&peer_tls(layout), urls).await.unwrap_or_default();
+        let answers = answers.unwrap_or_default();
         let own_name = bootstrap::member_name(layout)?;
-        let mut survey = Self { members, silent: Vec::new(), obstacle: None };
-        for server in unasked {
-            match answers.iter().find(|(url, _)| *url == server.peer_url).map(|(_, answer)| answer) {
+        let mut survey = Self { members: members?, silent: Vec::new(), obstacle: None };
+        for server in servers {
+            let answer = answers.iter().find(|(url, _)| *url == server.peer_url).map(|(_, answer)| answer);
+            if let Some(member) = survey.members.iter_mut().find(|member| member.host == server.host) {
+                member.log_end = answer.and_then(|answer| answer.as_ref().ok()?.log_end);
+                continue;
+            }
+            match answer {
+                _ if server.is_own => {}
                 Some(Ok(view)) => {
                     let knows_this_server = own_name.as_ref().is_none_or(|name| view.has_member(name.as_str()));
                     survey.members.push(answering(server.host, view, knows_this_server));
@@ -52,6 +59,7 @@ fn answering(host: String, view: &View, knows_this_server: bool) -> Answering {
         has_leader: view.leader != 0,
         knows_this_server,
         voters: view.voters(),
+        log_end: view.log_end,
     }
 }
 

@@ -273,6 +273,20 @@ fn a_copy_without_a_peer_port_stops_on_the_statement_of_a_member() {
     assert_eq!(copy.core.stopped, Some(Halt::ForgottenMembers { member: 1, witness: 2 }));
 }
 
+/// Regression: the images of two replaced servers elected a leader, under the ID of the real store. One that stopped left its majority running.
+#[test]
+fn the_image_of_a_removed_member_stops_and_names_its_peers() {
+    let (mut images, mut real) = (Three::new(None), Three::new(None));
+    let (image, witness) = (&mut images.machines[0], &mut real.machines[2]);
+    image.core.state.members.rows.iter_mut().for_each(|row| row.peer_urls = vec![format!("m{}", row.id)]);
+    tell(&mut image.core, witness);
+    assert_eq!((&image.core.stopped, image.core.statement(image.now).peer_urls.len()), (&None, 0));
+    witness.core.state.members.removed = vec![1, 2];
+    tell(&mut image.core, witness);
+    assert_eq!(image.core.stopped, Some(Halt::Removed));
+    assert_eq!(image.core.statement(image.now).peer_urls, ["m2", "m3"]);
+}
+
 #[test]
 fn a_replaced_store_stops_unless_a_removed_member_alone_says_so() {
     let recovered = |members: &[u64]| {
