@@ -169,6 +169,7 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         let _placer =
             disks::a_reinstall_takes_the_latest_disk(cluster, [a, b, c], &mut pods, placer).context("reinstall")?;
         disks::an_older_record_loses_nothing(cluster, [a, b, c], &before).context("an older record")?;
+        disks::unusable_data_is_replaced(cluster, [a, b, c], &mut pods).context("unusable data")?;
         snapshots::a_restore_leaves_one_store(cluster, [a, b, c], &mut pods).context("snapshots")?;
         users::each_node_has_its_own(cluster, [a, b, c]).context("users")
     })();

@@ -1,4 +1,4 @@
-//! The record is lost or old, and the store goes on from what its disks have. Each machine has a voter before and after.
+//! The record or a disk is lost or old, and the store goes on from the latest data. Each machine has a voter before and after.
 
 use anyhow::{Result, ensure};
 use testbed::wait_until;
@@ -41,4 +41,27 @@ pub(super) fn an_older_record_loses_nothing(cluster: &Cluster, all: [&Machine; 3
         Ok(())
     })?;
     has_voters(cluster, &all).map(drop)
+}
+
+/// Regressions: a copy of a peer's data was taken for a restored snapshot, and the store went back to it. A damaged member was never replaced.
+pub(super) fn unusable_data_is_replaced(cluster: &Cluster, all: [&Machine; 3], pods: &mut [Vec<Pod>]) -> Result<()> {
+    let [a, b, _] = all;
+    let (data, peers_data) = (a.data(), b.data());
+    let (data, peers_data) = (data.display(), peers_data.display());
+    let copy = format!("rm -r {data}; cp -a {peers_data} {data}");
+    let damage = format!("for segment in {data}/wal/*; do echo damage | dd of=$segment conv=notrunc; done");
+    for (key, mishap) in [("after-a-copy", copy), ("after-damage", damage)] {
+        let before = members(cluster)?;
+        pods[0].clear();
+        testbed::run(a.netns, &["sh", "-ec", &mishap])?;
+        wait_until("two take a write", SETTLE, || b.kvstore(&format!("set --key {key} --value kept")))?;
+        pods[0] = a.start_store()?;
+        wait_until("the member is replaced", SETTLE, || {
+            ensure!(members(cluster)?[a.name]["id"] != before[a.name]["id"]);
+            Ok(())
+        })?;
+        ensure!(has_voters(cluster, &all)?[b.name] == before[b.name], "a healthy member is replaced");
+        a.kvstore(&format!("get {key}"))?;
+    }
+    Ok(())
 }

@@ -24,7 +24,8 @@ pub(super) struct Candidates<'a> {
 impl Candidates<'_> {
     pub(super) async fn read(&self, members: &Members, pinned_before: Option<&String>) -> Result<Nodes> {
         let mut nodes = self.list(&format!("labelSelector={LABEL}%3Dtrue")).await?;
-        for name in members.keys().chain(&self.selector.only_node).chain(pinned_before) {
+        let named = members.values().flat_map(|member| &member.disk).flat_map(|disk| &disk.others);
+        for name in members.keys().chain(named).chain(&self.selector.only_node).chain(pinned_before) {
             if !nodes.contains_key(name) {
                 nodes.extend(self.list(&format!("fieldSelector=metadata.name%3D{name}")).await?);
             }

@@ -10,7 +10,7 @@ use tokio::sync::oneshot;
 
 use super::candidates::Candidates;
 use super::node::{Node, Nodes, Selector};
-use super::plan::{Plan, with_labelled_disks};
+use super::plan::{Plan, with_other_disks};
 use super::record::{Members, Notes, Record, Role};
 use super::workload::Workload;
 use super::{membership, survey};
@@ -121,11 +121,11 @@ impl Placer {
         if known.keys().any(|name| !existing.contains_key(name)) {
             answers = self.ask(&known, ASKING_WITHOUT_NODE).await;
         }
-        let answering = survey::revisions(&answers);
+        let answering = survey::disks(&answers);
         let deleted = answering.keys().map(|name| (name.clone(), Node::DELETED));
         let nodes: Nodes = deleted.chain(existing.clone()).collect();
         let is_pinned = record.pinned_before.is_some() && known.is_empty();
-        let known = if is_pinned { known } else { with_labelled_disks(&known, &nodes, &record.next_instance) };
+        let known = if is_pinned { known } else { with_other_disks(&known, &nodes, &record.next_instance) };
         let failing_for = memory.failing_since.map(|since| runtime::now() - since).unwrap_or_default();
         let plan = Plan {
             members: &known,

@@ -10,16 +10,16 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bootstrap::Promotion;
 
-pub(super) use self::founding::with_labelled_disks;
+pub(super) use self::founding::with_other_disks;
 use super::node::{Node, Nodes};
-use super::record::{Member, Members, Origin, Role, Snapshot};
+use super::record::{Disk, Member, Members, Origin, Role, Snapshot};
 
 pub(super) struct Plan<'a> {
     pub(super) members: &'a Members,
     /// Those of the members, and all that could get one.
     pub(super) nodes: &'a Nodes,
-    /// The revision of each member that has just answered.
-    pub(super) answering: &'a BTreeMap<String, i64>,
+    /// What each member has that has just answered.
+    pub(super) answering: &'a BTreeMap<String, Disk>,
     /// The most members that there should be.
     pub(super) limit: usize,
     /// Workers may have members beside the control plane.

@@ -36,11 +36,23 @@ pub(super) struct Member {
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) peer_port: Option<u16>,
     pub(super) loss: Option<Loss>,
-    /// What the disk of a member with [`Loss::Address`] has, from its pod.
+    /// After a loss, if its pod has found data that it can read.
     #[serde(skip_serializing_if = "Option::is_none")]
-    pub(super) revision: Option<i64>,
+    pub(super) disk: Option<Disk>,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) snapshot: Option<Snapshot>,
+}
+
+/// What the data of a stopped member says.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "camelCase")]
+pub(super) struct Disk {
+    pub(super) store_id: u64,
+    /// The stores whose place that one has taken. Their revisions may be higher.
+    pub(super) replaces: Vec<u64>,
+    pub(super) revision: i64,
+    /// The nodes of the other members that it knows. They may have later data, of which the record knows nothing.
+    pub(super) others: Vec<String>,
 }
 
 /// A snapshot that has been restored on a member's node.

@@ -16,7 +16,7 @@ use tokio::process::{Child, Command};
 
 use super::membership::url;
 use super::record::{Loss, Member, Members, Origin, Record, Snapshot};
-use super::{own_address, restore};
+use super::{disk, own_address, restore};
 use crate::commands::chart::Object;
 
 /// The time between two looks at the record.
@@ -60,21 +60,25 @@ impl Serve {
         let mut terminated = pin!(runtime::terminated());
         // A container that restarts in its pod does not need the API server.
         let mut resumed = self.resume();
+        let mut is_damaged = false;
         loop {
             let start = tokio::select! {
                 _ = &mut terminated => return Ok(ExitCode::SUCCESS),
-                start = self.wait_for_start(&connection, resumed.take()) => start,
+                start = self.wait_for_start(&connection, resumed.take(), std::mem::take(&mut is_damaged)) => start,
             };
             let mut store = self.spawn(&start)?;
             tokio::select! {
                 _ = &mut terminated => return stop(store).await,
                 () = self.wait_for_removal(&connection, &start.instance) => drop(stop(store).await?),
                 ended = store.wait() => {
-                    // One that has retired is replaced. For other failures Kubernetes shows the error, and waits longer each time.
-                    if kvstore_server::is_retired(&self.data_dir) {
+                    // One that has retired or is damaged is replaced, or takes a snapshot. For other failures Kubernetes shows the
+                    // error, and waits longer each time.
+                    let has_succeeded = ended?.success();
+                    is_damaged = !has_succeeded && tokio::task::block_in_place(|| disk::is_damaged(&self.data_dir));
+                    if is_damaged || kvstore_server::is_retired(&self.data_dir) {
                         continue;
                     }
-                    return Ok(if ended?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE });
+                    return Ok(if has_succeeded { ExitCode::SUCCESS } else { ExitCode::FAILURE });
                 }
             }
         }
@@ -83,16 +87,22 @@ impl Serve {
     fn resume(&self) -> Option<Start> {
         let address = fs::read_to_string(&self.address_file).ok()?.parse().ok().filter(own_address::is_local)?;
         let instance = fs::read_to_string(self.instance_file()).ok()?;
-        kvstore_server::has_member(&self.data_dir).ok()?.then_some(Start { instance, address, joins: None })
+        let has_run: u64 = fs::read_to_string(self.member_file()).ok()?.parse().ok()?;
+        let is_same = kvstore_server::stored_member_id(&self.data_dir).ok()? == has_run;
+        (is_same && kvstore_server::has_member(&self.data_dir).ok()?).then_some(Start {
+            instance,
+            address,
+            joins: None,
+        })
     }
 
-    async fn wait_for_start(&self, connection: &Connection, resumed: Option<Start>) -> Start {
+    async fn wait_for_start(&self, connection: &Connection, resumed: Option<Start>, is_damaged: bool) -> Start {
         if let Some(start) = resumed {
             return start;
         }
         let mut said = String::new();
         loop {
-            match self.prepare(connection).await.map_err(|error| format!("{error:#}")) {
+            match self.prepare(connection, is_damaged).await.map_err(|error| format!("{error:#}")) {
                 Ok(start) => return start,
                 Err(reason) if reason == said => {}
                 Err(reason) => {
@@ -105,7 +115,7 @@ impl Serve {
     }
 
     /// Makes disk and record ready for the start, or says what the member waits for.
-    async fn prepare(&self, connection: &Connection) -> Result<Start> {
+    async fn prepare(&self, connection: &Connection, is_damaged: bool) -> Result<Start> {
         let record = self.read(connection).await?;
         let mut members = record.members.clone();
         let has_others = members.len() > 1;
@@ -116,16 +126,18 @@ impl Serve {
             None => own_address::find(connection, &self.node_name).await?,
         };
         let has_data = is_own_data && kvstore_server::has_member(&self.data_dir)?;
-        let lacks_own_data =
+        let has_lost_data =
             !has_data && (own.role.is_some() || (is_own_data && kvstore_server::is_retired(&self.data_dir)));
         let has_moved = own.id.is_some() && own.address != Some(address);
-        if has_data && has_others && self.is_another_member(own) {
+        let is_foreign = has_data && self.is_another_member(own);
+        // A restore makes a member that is alone. A copy of another member's data must not overrule the store.
+        let is_restored = is_foreign
+            && (own.snapshot == Some(Snapshot::InPlace) || (own.loss.is_none() && disk::is_alone(&self.data_dir)));
+        let is_unusable = (is_foreign && !is_restored) || (is_damaged && has_data);
+        if is_restored && has_others {
             own.snapshot = Some(Snapshot::InPlace);
-        } else if lacks_own_data || has_moved || own.loss.is_some() {
-            if own.loss != Some(Loss::Data) && own.revision.is_none() {
-                own.revision = tokio::task::block_in_place(|| stored_revision(&self.data_dir))?;
-                own.loss = Some(if own.revision.is_some() { Loss::Address } else { Loss::Data });
-            }
+        } else if has_lost_data || has_moved || is_unusable || own.loss.is_some() {
+            tokio::task::block_in_place(|| disk::report(&self.data_dir, own));
         } else {
             if !is_own_data {
                 self.take_disk(own)?;
@@ -148,7 +160,7 @@ impl Serve {
         Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
     }
 
-    /// A restore makes a new member. Damage is for the store to report.
+    /// Damage is for the store to find.
     fn is_another_member(&self, recorded: &Member) -> bool {
         recorded.id.is_some_and(|id| kvstore_server::stored_member_id(&self.data_dir).is_ok_and(|stored| stored != id))
     }
@@ -200,7 +212,12 @@ impl Serve {
 
     /// The others may have gone on without this member, which it would never hear from them.
     async fn wait_for_removal(&self, connection: &Connection, instance: &str) {
+        let mut is_noted = false;
         loop {
+            // A new member has its ID a moment after its start.
+            if !is_noted && let Ok(id) = kvstore_server::stored_member_id(&self.data_dir) {
+                is_noted = fs::write(self.member_file(), id.to_string()).is_ok();
+            }
             if let Ok(Record { members, .. }) = self.read(connection).await
                 && !members.is_empty()
                 && members.get(&self.node_name).is_none_or(|own| own.instance != instance)
@@ -215,6 +232,11 @@ impl Serve {
         Record::read(connection, &self.record.namespace, &self.record.name).await
     }
 
+    /// The ID of the member that this pod has run.
+    fn member_file(&self) -> PathBuf {
+        self.address_file.with_extension("member")
+    }
+
     /// Beside the data, so that it stays when a snapshot is restored.
     fn instance_file(&self) -> PathBuf {
         self.data_dir.with_extension("instance")
@@ -226,21 +248,6 @@ async fn stop(mut store: Child) -> Result<ExitCode> {
         kill(Pid::from_raw(pid.try_into()?), Signal::SIGTERM).context("stop the store")?;
     }
     Ok(if store.wait().await?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// `None` if there is nothing to go on from.
-fn stored_revision(data: &Path) -> Result<Option<i64>, RecoverError> {
-    if !kvstore_server::has_member(data)? {
-        return Ok(None);
-    }
-    match kvstore_server::inspect(data) {
-        Ok(stored) => Ok((!stored.is_removed).then_some(stored.revision)),
-        Err(running @ RecoverError::Locked(_)) => Err(running),
-        Err(error) => {
-            eprintln!("warning: the data in {} is of no use: {error}", data.display());
-            Ok(None)
-        }
-    }
 }
 
 /// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.

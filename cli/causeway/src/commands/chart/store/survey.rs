@@ -7,7 +7,7 @@ use futures_util::future::join_all;
 use kvstore::EtcdConfig;
 
 use super::membership::at;
-use super::record::{Loss, Members, Snapshot};
+use super::record::{Disk, Loss, Members, Snapshot};
 
 /// What the member on a node says of itself.
 pub(super) struct Answer {
@@ -35,8 +35,9 @@ pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration
 }
 
 /// By node.
-pub(super) fn revisions(answers: &[Answer]) -> BTreeMap<String, i64> {
-    answers.iter().map(|answer| (answer.node.clone(), answer.revision)).collect()
+pub(super) fn disks(answers: &[Answer]) -> BTreeMap<String, Disk> {
+    let disk = |answer: &Answer| Disk { store_id: answer.cluster_id, revision: answer.revision, ..Disk::default() };
+    answers.iter().map(|answer| (answer.node.clone(), disk(answer))).collect()
 }
 
 /// The members, with a mark on each that belongs to another store than the rest.

@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use super::super::node::{Node, Nodes};
-use super::super::record::{Loss, Member, Members, Origin};
+use super::super::record::{Disk, Loss, Member, Members, Origin};
 use super::Plan;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -19,18 +19,31 @@ pub(in super::super) enum NoFounder {
     Unheard(String),
 }
 
-/// Adds the nodes that have the store's label but no member, as after an uninstall or beside an older copy of the record. Their pods then
-/// say what their disks have. A store that works drops them again.
-pub(in super::super) fn with_labelled_disks(members: &Members, nodes: &Nodes, instance: &str) -> Members {
+/// The order of the fields is that of their weight: the least is the best disk to go on from.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct Staleness {
+    is_unheard: bool,
+    /// Another disk's store has taken the place of this one's.
+    is_replaced: bool,
+    is_of_stopped_store: bool,
+    revision: Reverse<Option<i64>>,
+    /// A member that runs may have more in its log than it has applied.
+    is_stopped: bool,
+}
+
+/// Adds the nodes that may have data but no member, as after an uninstall or beside an older copy of the record: those with the store's
+/// label, and those that a disk names. Their pods then say what they have. A store that works drops them again.
+pub(in super::super) fn with_other_disks(members: &Members, nodes: &Nodes, instance: &str) -> Members {
     // A founder may have been recorded a moment before the others lose their labels.
     let is_founding = members.values().any(|member| member.is_founder() && member.role.is_none());
-    let labelled = nodes.iter().filter(|(name, node)| !members.contains_key(*name) && may_have_data(node));
-    let labelled: Vec<&String> = labelled.map(|(name, _)| name).collect();
-    if is_founding || members.len() + labelled.len() < 2 {
+    let is_named = |name| members.values().flat_map(|member| &member.disk).any(|disk| disk.others.contains(name));
+    let others = nodes.iter().filter(|(name, node)| may_have_data(node) || is_named(*name));
+    let others: Vec<&String> = others.map(|(name, _)| name).filter(|name| !members.contains_key(*name)).collect();
+    if is_founding || members.len() + others.len() < 2 {
         return members.clone();
     }
-    let disk = Member { instance: instance.to_owned(), loss: Some(Loss::Address), ..Member::default() };
-    members.clone().into_iter().chain(labelled.into_iter().map(|name| (name.clone(), disk.clone()))).collect()
+    let asked = Member { instance: instance.to_owned(), loss: Some(Loss::Address), ..Member::default() };
+    members.clone().into_iter().chain(others.into_iter().map(|name| (name.clone(), asked.clone()))).collect()
 }
 
 /// By its labels. A member that must leave hands its data over, if its node runs.
@@ -48,16 +61,9 @@ impl Plan<'_> {
         let survivors: Vec<_> = self.nodes.iter().filter(|(name, node)| self.has_data(name, node)).collect();
         self.check_all_are_heard(&survivors)?;
         let lacks_vote = |name: &String| self.members.get(name).is_some_and(|member| !member.is_voter());
-        // A member that runs may have more in its log than it has applied.
-        let survivor = survivors.into_iter().min_by_key(|(name, node)| {
-            (
-                Reverse(self.revision_of(name)),
-                !self.answering.contains_key(*name),
-                node.is_down,
-                lacks_vote(name),
-                *node,
-            )
-        });
+        let survivor = survivors
+            .into_iter()
+            .min_by_key(|(name, node)| (self.staleness(name), node.is_down, lacks_vote(name), *node));
         let others = self.nodes.iter().filter(|(_, node)| !node.is_excluded && !node.is_down);
         let founder = match survivor {
             Some((name, _)) => self.new_member(name, Origin::OwnDisk),
@@ -78,20 +84,34 @@ impl Plan<'_> {
         }
     }
 
-    /// A node that is down is passed over only beside a majority, which has each acknowledged write. A pod that cannot start on a running
-    /// node is passed over in the end.
+    /// A disk is passed over only beside a majority, which has each acknowledged write; that of a running node only after a long time.
     fn check_all_are_heard(&self, survivors: &[(&String, &Node)]) -> Result<(), NoFounder> {
-        let (heard, unheard): (Vec<_>, Vec<_>) =
-            survivors.iter().partition(|(name, _)| self.revision_of(name).is_some());
+        let (heard, unheard): (Vec<_>, Vec<_>) = survivors.iter().partition(|(name, _)| self.disk_of(name).is_some());
         let is_majority = heard.len() > self.members.len() / 2;
-        let is_awaited = |node: &Node| if node.is_down { !is_majority } else { !self.is_silent };
-        match unheard.into_iter().find(|(_, node): &&(&String, &Node)| is_awaited(node)) {
-            Some((name, _)) if survivors.len() > 1 => Err(NoFounder::Unheard((*name).clone())),
-            _ => Ok(()),
+        // The last member needs no comparison. A disk that the record does not know may name another one.
+        let is_last_member = |name: &String| {
+            survivors.len() == 1 && self.members.get(name).is_none_or(|it| it.role.is_some() || it.is_founder())
+        };
+        let is_awaited = |(name, node): &&(&String, &Node)| {
+            !is_last_member(name) && (!is_majority || !(node.is_down || self.is_silent))
+        };
+        unheard.into_iter().find(is_awaited).map_or(Ok(()), |(name, _)| Err(NoFounder::Unheard((*name).clone())))
+    }
+
+    /// Revisions count only within one history, since a restore lowers them.
+    fn staleness(&self, name: &str) -> Staleness {
+        let disk = self.disk_of(name);
+        let mut reported = self.members.values().flat_map(|member| &member.disk);
+        Staleness {
+            is_unheard: disk.is_none(),
+            is_replaced: disk.is_some_and(|disk| reported.any(|other| other.replaces.contains(&disk.store_id))),
+            is_of_stopped_store: disk.is_none_or(|disk| self.answering.values().all(|it| it.store_id != disk.store_id)),
+            revision: Reverse(disk.map(|disk| disk.revision)),
+            is_stopped: !self.answering.contains_key(name),
         }
     }
 
-    fn revision_of(&self, name: &str) -> Option<i64> {
-        self.answering.get(name).copied().or_else(|| self.members.get(name)?.revision)
+    fn disk_of(&self, name: &str) -> Option<&Disk> {
+        self.answering.get(name).or_else(|| self.members.get(name)?.disk.as_ref())
     }
 }

@@ -5,6 +5,7 @@ use super::super::record::Loss;
 use super::*;
 
 /// Each Node is a letter and words for its state; `@1` is its zone, and `#7` the revision that its member or pod has told.
+/// A disk that is `recovered` has replaced the others' store, and one with `names-d` knows a member on d.
 fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) -> T {
     let selector = Selector {
         node_label: vec!["os=linux".to_owned()],
@@ -13,7 +14,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         ..Selector::default()
     };
     let (mut all, mut members, mut pinned_before) = (Nodes::new(), Members::new(), None);
-    let mut revisions = BTreeMap::new();
+    let mut disks = BTreeMap::new();
     for words in nodes.split(", ") {
         let (name, has) = (&words[..1], |word| words.contains(word));
         let labels = json!({
@@ -39,23 +40,30 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let snapshot = has("restored").then_some(Snapshot::InPlace);
             members.insert(name.to_owned(), Member { role, loss, origin, snapshot, ..Member::default() });
         }
-        revisions.extend(words.split_once('#').map(|(_, number)| (name.to_owned(), number.parse().unwrap())));
-        if has("deleted") && revisions.contains_key(name) {
+        let disk = |(_, revision): (_, &str)| Disk {
+            store_id: if has("recovered") { 8 } else { 7 },
+            replaces: if has("recovered") { vec![7] } else { Vec::new() },
+            revision: revision.parse().unwrap(),
+            others: if has("names-d") { vec!["d".to_owned()] } else { Vec::new() },
+        };
+        disks.extend(words.split_once('#').map(|told| (name.to_owned(), disk(told))));
+        if has("deleted") && disks.contains_key(name) {
             all.insert(name.to_owned(), Node::DELETED);
         }
         pinned_before = pinned_before.or(has("pinned").then_some(name));
     }
     let (is_silent, uses_workers) = (nodes.contains("silent"), nodes.contains("useWorkers"));
-    if pinned_before.is_none() {
-        members = with_labelled_disks(&members, &all, "asked");
-    }
-    for (name, member) in members.iter_mut().filter(|(_, member)| member.loss.is_some()) {
-        member.revision = revisions.remove(name);
+    // Those that are asked report, and may name others.
+    for _ in (0..2).filter(|_| pinned_before.is_none()) {
+        members = with_other_disks(&members, &all, "asked");
+        for (name, member) in members.iter_mut().filter(|(_, member)| member.loss.is_some() && member.disk.is_none()) {
+            member.disk = disks.remove(name);
+        }
     }
     look(&Plan {
         members: &members,
         nodes: &all,
-        answering: &revisions,
+        answering: &disks,
         limit,
         uses_workers,
         pinned_before,
@@ -270,13 +278,17 @@ fn the_disk_with_the_latest_writes_founds_the_cluster() {
         (3, "a voter readdressed #9, b voter readdressed #9, c voter #9", "c="),
         (3, "a labelled #5, b labelled #8, c labelled #9", "c="),
         (3, "a labelled #5, b labelled #9, c labelled down", "b="),
-        (3, "a labelled #5, b labelled silent", "a="),
-        (3, "a voter wiped, b voter wiped, c voter wiped, d labelled", "d="),
+        (3, "a labelled #5, b labelled #9, c labelled silent", "b="),
+        (3, "a voter wiped, b voter wiped, c voter wiped, d labelled #1", "d="),
+        (3, "a voter #9, b voter readdressed recovered #4, c voter readdressed recovered #5", "c="),
+        (3, "a voter recovered #4, b voter readdressed #9, c voter wiped", "a="),
+        (3, "a voter wiped names-d #5, b, d", "ad"),
     ]);
     for nodes in [
         "a labelled #5, b labelled #9, c labelled",
         "a labelled #5, b labelled joining, c labelled down silent",
         "a voter readdressed #5, b voter deleted, c voter down",
+        "a labelled #5, c labelled silent",
     ] {
         assert_eq!(
             with_plan(3, nodes, |plan| plan.founder()),

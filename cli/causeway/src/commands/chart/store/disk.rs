@@ -1,0 +1,46 @@
+//! What the pod of a stopped member finds on its node's disk. Each of these reads all of the data.
+
+use std::path::Path;
+
+use kvstore_server::{RecoverError, StoredMember};
+
+use super::record::{Disk, Loss, Member};
+
+/// Notes the loss of a member that cannot run as it is recorded, with what the disk has.
+pub(super) fn report(data: &Path, own: &mut Member) {
+    if own.disk.is_some() || own.loss == Some(Loss::Data) {
+        return;
+    }
+    let is_retired = kvstore_server::is_retired(data);
+    if !is_retired && matches!(kvstore_server::has_member(data), Ok(false)) {
+        own.loss = Some(Loss::Data);
+        return;
+    }
+    match kvstore_server::inspect(data) {
+        Ok(stored) => {
+            own.loss = Some(if is_retired || stored.is_removed { Loss::Data } else { Loss::Address });
+            own.disk = Some(described(stored));
+        }
+        Err(RecoverError::NothingToKeep) => own.loss = Some(Loss::Data),
+        // Data that cannot be read now may be the last there is. Only a store that works gives it up.
+        Err(error) => {
+            if own.loss.replace(Loss::Address).is_none() {
+                eprintln!("warning: cannot read the data in {}: {error}", data.display());
+            }
+        }
+    }
+}
+
+pub(super) fn is_alone(data: &Path) -> bool {
+    kvstore_server::inspect(data).is_ok_and(|stored| stored.other_members.is_empty())
+}
+
+pub(super) fn is_damaged(data: &Path) -> bool {
+    kvstore_server::inspect(data).is_err_and(|error| error.is_damage())
+}
+
+fn described(stored: StoredMember) -> Disk {
+    let StoredMember { cluster_ids: mut replaces, revision, other_members: mut others, .. } = stored;
+    others.retain(|name| !name.is_empty());
+    Disk { store_id: replaces.pop().unwrap_or_default(), replaces, revision, others }
+}
