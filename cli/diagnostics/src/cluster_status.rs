@@ -4,7 +4,7 @@ mod backups;
 mod report;
 mod workload;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -81,8 +81,11 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     if let Some(agents) = workloads.iter_mut().find(|workload| workload.name == "causeway") {
         ask_agents(cluster, &pods, agents).await;
     }
+    let has_placer = workloads.iter().any(|workload| workload.name == "causeway-store-placer");
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
-        ask_placer(cluster, store).await?;
+        if has_placer {
+            ask_placer(cluster, store).await?;
+        }
         backups::ask(cluster, store).await?;
     }
     // Whoever may only look at a cluster may not read Helm's Secrets.
@@ -116,7 +119,17 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) {
 /// The placer leaves its notes on the ConfigMap that lists the members.
 async fn ask_placer(cluster: &Cluster, store: &mut Workload) -> Result<()> {
     let record = cluster.get(&format!("{}/causeway-store-address", cluster.path("configmaps"))).await?;
-    let notes = &record.unwrap_or_default()["metadata"]["annotations"];
+    let Some(record) = record else {
+        let problem = "this ConfigMap is missing, so no pod of the store can start: `helm upgrade` makes it again";
+        store.errors.add("causeway-store-address", problem.to_owned());
+        return Ok(());
+    };
+    let notes = &record["metadata"]["annotations"];
+    let members = notes["causeway/members"].as_str().unwrap_or("{}");
+    if serde_json::from_str::<BTreeMap<String, serde_json::Map<String, Value>>>(members).is_err() {
+        let problem = "the annotation causeway/members is damaged, so no pod of the store can start: remove it";
+        store.errors.add("causeway-store-address", problem.to_owned());
+    }
     if let Some(problem) = notes["causeway/problem"].as_str() {
         store.errors.add("causeway-store-placer", problem.to_owned());
     }

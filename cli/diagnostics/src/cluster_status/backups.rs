@@ -18,10 +18,19 @@ pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
     if let Some(failure) = last_failure(&cron_job, &jobs) {
         store.errors.add(CRON_JOB, failure);
     }
+    if cron_job["spec"]["suspend"] == true {
+        store.notices.add(CRON_JOB, "the CronJob is suspended, so no backups are made".to_owned());
+    }
     for job in jobs.iter().filter(|job| end_of(job).is_none()) {
         let name = job["metadata"]["name"].as_str().unwrap_or_default();
         for pod in cluster.list(&format!("{}?labelSelector=job-name%3D{name}", cluster.path("pods"))).await? {
             store.add_trouble(&pod, false);
+            if items(&pod["status"]["containerStatuses"]).any(has_failed) {
+                store.errors.add(
+                    CRON_JOB,
+                    format!("an attempt of the backup {name} has failed: see `kubectl logs job/{name}`"),
+                );
+            }
         }
     }
     Ok(())
@@ -35,6 +44,11 @@ fn last_failure(cron_job: &Value, jobs: &[Value]) -> Option<String> {
     let last_good = last_good.map_or("none has succeeded".to_owned(), |time| format!("the last good one is of {time}"));
     (end["type"] == "Failed")
         .then(|| format!("the backup {name} has failed ({why}), and {last_good}: see store.backups.volume"))
+}
+
+fn has_failed(container: &Value) -> bool {
+    let exit_code = |state: &str| container[state]["terminated"]["exitCode"].as_i64();
+    exit_code("state").or(exit_code("lastState")).is_some_and(|code| code != 0)
 }
 
 /// The condition with which a Job has ended.

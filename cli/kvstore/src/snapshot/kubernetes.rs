@@ -24,12 +24,16 @@ pub(super) async fn receive(cluster: &Cluster, to: &mut impl Write) -> Result<()
 pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Result<()> {
     let revision = tokio::task::block_in_place(|| kvstore_server::snapshot::summary(file))?.revision;
     let pods = pods(cluster).await?;
+    let placers = cluster.pods(&cluster.namespace, "k8s-app=causeway-store-placer").await?;
     if cluster.get(&format!("{}/{RECORD}", cluster.path("configmaps"))).await?.is_none() {
+        ensure!(
+            placers.is_empty(),
+            "nothing is changed: the ConfigMap {RECORD} is missing. `helm upgrade` makes it again"
+        );
         bail!(
             "nothing is changed: store.address pins this store. First upgrade with --set store.nodeName=NODE,store.address="
         );
     }
-    let placers = cluster.pods(&cluster.namespace, "k8s-app=causeway-store-placer").await?;
     ensure!(placers.iter().any(|pod| pod.is_ready), "nothing is changed: no pod of causeway-store-placer runs");
     let running = pods.iter().filter(|pod| runs_store(pod)).map(Pod::of);
     let pod = running.max_by_key(|pod| pod.is_ready).context(
