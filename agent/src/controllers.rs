@@ -59,6 +59,7 @@ fn read_objects(tasks: &Tasks, args: &Args, families: Families, tables: &Tables,
     };
     let applied = k8s::Applied {
         rows: tables.applied_objects.read.clone(),
+        kept: tables.kept_objects.write.clone(),
         copy: Some(args.lib_dir.join(k8s::APPLIED_COPY)),
         // An agent that has run before starts from its copy, also while the store is down.
         waits: !snapshots::exist(&snapshots::folder(args)),

@@ -4,10 +4,10 @@ use policy::SelectorRow;
 use statedb::{Database, Reader, Table};
 use tables::{
     Alarm, AppliedObject, BackendSet, CidrIdentity, Departed, Device, DeviceAddress, Endpoint, EnvoyBackends, Export,
-    FqdnAddress, Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpPool, IpcacheRow, Namespace,
-    NodeHealth, NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress, PolicyRule, Realized,
-    RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, RoutingObject, ServiceAddresses,
-    ServiceExposure, ServiceListeners, ServiceRow, SourceRule, TrafficObject,
+    FqdnAddress, Frontend, HostRoute, Identity, IdentityGrant, IdentityRequest, IpClaim, IpPool, IpcacheRow,
+    KeptObject, Namespace, NodeHealth, NodeObject, NodeRow, Pod, PolicyListener, PolicyMapRow, PolicyProgress,
+    PolicyRule, Realized, RefusedPolicy, Rejected, RemoteCluster, RemoteService, RemoteSlice, RoutingObject,
+    ServiceAddresses, ServiceExposure, ServiceListeners, ServiceRow, SourceRule, TrafficObject,
 };
 
 macro_rules! tables {
@@ -53,6 +53,7 @@ tables! {
     rejected: Rejected,
     alarms: Alarm,
     applied_objects: AppliedObject,
+    kept_objects: KeptObject,
     node_objects: NodeObject,
     ip_pools: IpPool,
     pods: Pod,

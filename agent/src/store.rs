@@ -2,6 +2,7 @@
 
 mod foreign_writes;
 mod identities;
+mod kept_objects;
 mod probe;
 
 use std::sync::Arc;
@@ -88,6 +89,16 @@ pub(crate) async fn start(
     }
     if !args.api_server.is_enabled() {
         cluster.import_applied_objects(tables.applied_objects.write.clone());
+        let kept = kept_objects::Inputs {
+            store: Arc::clone(&cluster.backend),
+            cluster: own.cluster.clone(),
+            node: own.name.clone(),
+            applied: tables.applied_objects.read.clone(),
+            kept: tables.kept_objects.read.clone(),
+            exports: tables.exports.write.clone(),
+            alarms: tables.alarms.write.clone(),
+        };
+        tasks.spawn("kept-objects", kept_objects::run(kept));
     }
     cluster.import_ips(tables.ips.write.clone());
 

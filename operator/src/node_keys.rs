@@ -44,6 +44,7 @@ impl NodeKeys {
             own::ipam_request_key(cluster, name),
             own::unreachable_key(cluster, name),
             own::mesh_view_key(cluster, name),
+            own::kept_objects_key(cluster, name),
             range_key.clone(),
             // The node's own key comes last: other nodes need it to reach the remaining pods.
             node_key.clone(),

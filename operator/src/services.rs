@@ -50,8 +50,13 @@ pub(crate) fn follow(
         gateway: Some(config.gateway.clone()),
         ..k8s::ParseOptions::new(config.own.name.as_str())
     };
-    let applied =
-        k8s::Applied { rows: tables.applied_objects.read.clone(), copy: config.applied_copy.clone(), waits: true };
+    let applied = k8s::Applied {
+        rows: tables.applied_objects.read.clone(),
+        // The agent of this host tells the others.
+        kept: statedb::table().0,
+        copy: config.applied_copy.clone(),
+        waits: true,
+    };
     let objects = k8s::run(objects, config.objects.clone(), Some(applied), parse);
     let selected = loadbalancer::run_selector_backends(BackendInputs {
         services: tables.services.read.clone(),

@@ -12,11 +12,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use serde_json::Value;
-use statedb::{Change, Changes, Reader};
-use tables::{Alarm, AppliedObject};
+use statedb::{Change, Changes, Reader, Writer};
+use tables::{Alarm, AppliedObject, KeptObject};
 
 use crate::api_server::WatchedKind;
-use crate::applied_copy::{AppliedCopy, State};
+use crate::applied_copy::{APPLIED_COPY, AppliedCopy, State};
 use crate::excerpt::harmless;
 use crate::kinds::is_namespaced;
 use crate::last_valid::name_of;
@@ -36,6 +36,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 /// Where applied objects come from.
 pub struct Applied {
     pub rows: Reader<AppliedObject>,
+    /// Gets the objects that the store lacks, once that has been listed.
+    pub kept: Writer<KeptObject>,
     /// The file for their copy, which `causeway apply` can read.
     pub copy: Option<PathBuf>,
     /// Whether objects count as complete only when the store has been listed.
@@ -44,6 +46,7 @@ pub struct Applied {
 
 pub(crate) struct AppliedFollower {
     rows: Reader<AppliedObject>,
+    kept: Writer<KeptObject>,
     copy: Option<AppliedCopy>,
     wait: Wait,
     unsaved: Option<Unsaved>,
@@ -94,6 +97,14 @@ pub fn applied_form(object: &Value) -> Value {
     form
 }
 
+/// What to tell an administrator of an object that only a host has.
+pub fn only_on_host(host: &str, name: &str) -> String {
+    format!(
+        "{host} has applied objects that the store lacks, such as {name}. Copy /var/lib/causeway/{APPLIED_COPY} from there to a \
+         server and `causeway apply -f` it, or remove an object by `causeway delete --force KIND NAME`"
+    )
+}
+
 // === impl AppliedFollower ===
 
 impl AppliedFollower {
@@ -112,7 +123,8 @@ impl AppliedFollower {
         };
         let missing = objects.keys().cloned().collect();
         let changes = source.rows.changes();
-        Self { rows: source.rows, copy, wait, unsaved: None, changes, objects, missing, is_listed: false }
+        let Applied { rows, kept, .. } = source;
+        Self { rows, kept, copy, wait, unsaved: None, changes, objects, missing, is_listed: false }
     }
 
     pub(crate) fn is_complete(&self) -> bool {
@@ -157,6 +169,14 @@ impl AppliedFollower {
             }
         }
         self.update_copy(has_changed);
+        if self.is_listed {
+            self.kept.write(|txn| {
+                txn.retain(|kept| self.missing.contains(&kept.name));
+                for name in &self.missing {
+                    txn.upsert(KeptObject { name: Arc::clone(name) });
+                }
+            });
+        }
         sink.report.applied(self.missing_alarm().into_iter().chain(self.copy_alarm()));
     }
 
@@ -196,7 +216,7 @@ impl AppliedFollower {
         let file = self.copy.as_ref().map_or("FILE".into(), |copy| copy.path().display().to_string());
         let message = format!(
             "the store lacks {named}{more}: in force here, but no host can join. `causeway apply -f {file}` writes \
-             this host's copy back; `causeway delete --force KIND NAME` removes an object"
+             this host's copy back, if it is run on a server; `causeway delete --force KIND NAME` removes an object"
         );
         Some(Alarm::new("k8s/applied", message))
     }

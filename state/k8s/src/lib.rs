@@ -59,7 +59,7 @@ mod yaml;
 
 pub use api_objects::ApiServer;
 pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
-pub use applied::{Applied, applied_form, applied_name, is_applied};
+pub use applied::{Applied, applied_form, applied_name, is_applied, only_on_host};
 pub use applied_copy::{APPLIED_COPY, names_in_copy};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};

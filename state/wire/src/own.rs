@@ -19,7 +19,10 @@ pub use exposure::{
     announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
     service_exposures_prefix,
 };
-pub use objects::{decode_deleted_object, encode_deleted_object, objects_prefix};
+pub use objects::{
+    decode_deleted_object, decode_kept_objects, encode_deleted_object, encode_kept_objects, kept_objects_key,
+    kept_objects_prefix, objects_prefix,
+};
 pub use services::{
     decode_service_addresses, encode_service_addresses, service_addresses_key, service_addresses_prefix,
     services_prefix, services_turn_key,

@@ -7,6 +7,14 @@ use super::{add_pod, begin, copies, follow, grow, has_voters, start};
 use crate::hosts::steps::{on_hosts, refuses, says};
 use crate::hosts::{Host, Hosts, WITHIN};
 
+const APPLIED: &str = "/var/lib/causeway/applied.json";
+const POLICY: &str = "
+apiVersion: cilium.io/v2
+kind: CiliumNetworkPolicy
+metadata: {name: other}
+spec: {endpointSelector: {matchLabels: {app: other}}, ingress: [{}]}
+";
+
 #[test]
 fn a_recovery_leaves_one_store_that_all_find() {
     on_hosts(start)
@@ -43,6 +51,10 @@ fn a_working_store_is_left_alone(hosts: &Hosts) -> Result<()> {
         refuses(a3, command, "nothing is changed: the store works")?;
     }
     refuses(a3, "causeway recover --force --address 192.0.2.1", "already")?;
+    // Regression: a recovery that failed left the member disabled.
+    a3.run("mount --bind -o ro /var/lib/causeway-store/checkpoints{,}")?;
+    refuses(a3, "causeway recover --force", "Read-only file system")?;
+    a3.run("systemctl is-enabled causeway-store; systemctl stop causeway-store; umount /var/lib/causeway-store/checkpoints")?;
     a3.run("systemctl start causeway-store; causeway status --brief --wait")?;
     has_value(a3, "later")
 }
@@ -292,12 +304,30 @@ fn the_store_begins_empty(hosts: &Hosts) -> Result<()> {
     let b1 = hosts.host("b1")?;
     b1.run("causeway token --server; causeway up")?;
     refuses(b1, "causeway recover --empty", "nothing is changed: this server has the data")?;
-    b1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store")?;
+    b1.run(&format!("causeway apply -f - <<'EOF'{POLICY}EOF"))?;
+    says(hosts.host("a4")?, &format!("cat {APPLIED}"), |copy| copy.contains("CiliumNetworkPolicy"))?;
+    b1.run(
+        "systemctl stop causeway-{store,agent,operator}; rm -r /var/lib/causeway-store /var/lib/causeway/*applied.*",
+    )?;
     refuses(b1, "causeway recover", "--empty")?;
     b1.run("causeway recover --empty")?;
+    a_policy_that_only_hosts_have_is_not_ok(hosts)?;
     says(b1, "causeway node list", |nodes| nodes.contains("/a4"))?;
     b1.run("causeway kvstore get causeway/v1/alpha/ipam/first-store | grep ' 0$'")?;
     says(hosts.host("a4")?, &format!("{} || true", add_pod("afresh")), |added| added.contains("10.3.1."))
+}
+
+/// Regression: a server without a copy of the applied objects enforced none, was OK, and let hosts join.
+fn a_policy_that_only_hosts_have_is_not_ok(hosts: &Hosts) -> Result<()> {
+    const ADVICE: &str = "has applied objects that the store lacks, such as CiliumNetworkPolicy/default/other";
+    let b1 = hosts.host("b1")?;
+    says(b1, "causeway status || true", |status| status.contains(ADVICE))?;
+    refuses(hosts.host("a2")?, "causeway leave --force; $(cat /mnt/join)", ADVICE)?;
+    hosts.host("a4")?.run(&format!("scp {APPLIED} b1:"))?;
+    b1.run("causeway apply -f applied.json")?;
+    says(b1, "causeway policy get", |policies| policies.contains("default/other"))?;
+    says(b1, "causeway status || true", |status| !status.contains("k8s/applied"))?;
+    says(b1, "causeway kvstore get --recursive causeway/v1/alpha/ || true", |keys| !keys.contains("kept-objects"))
 }
 
 /// Regression: without peer ports, both were OK. `recover` left the member retired, and said that it was done.

@@ -33,7 +33,7 @@ const REFUSED: Duration = Duration::from_secs(3);
 const REGISTRATION: &str = "node/registration";
 
 /// How the names of the alarms end that a restore of the store leaves, for minutes or until the user acts.
-const AFTER_RESTORE: [&str; 2] = ["/store-unknown", "k8s/applied"];
+const AFTER_RESTORE: [&str; 3] = ["/store-unknown", "k8s/applied", "k8s/applied-elsewhere"];
 
 #[derive(clap::Args)]
 pub(crate) struct Host {

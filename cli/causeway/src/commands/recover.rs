@@ -181,10 +181,10 @@ impl Recovery {
             );
         }
         eprintln!("{}", losses(&members, kept.revision));
-        if matches!(source, Source::Nothing) {
+        if !matches!(source, Source::OwnData) {
             eprintln!(
-                "warning: a machine without a copy of the applied objects enforces none of their policies. Copy \
-                 /var/lib/causeway/applied.json from a host that has them to this server, and `causeway apply -f` it"
+                "applied objects that the store then lacks stay in force only on the hosts that have them; once such a host is \
+                 back, `causeway status` says how to write them back"
             );
         }
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;

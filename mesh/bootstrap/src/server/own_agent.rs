@@ -1,6 +1,6 @@
 //! What the agent of this host has: the defaults that a new host gets, and copies of the store's keys.
 //!
-//! No host may join while a wiped or restored store lacks what is in force here. It would leave pods open that a policy closes, and
+//! No host may join while a wiped or restored store lacks what is in force on a host. It would leave pods open that a policy closes, and
 //! could not know it.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use clustermesh::WriteBack;
-use kvstore::Backend;
-use model::{ClusterName, ClusterOptions, Defaults};
+use kvstore::{Backend, Range};
+use model::{ClusterName, ClusterOptions, Defaults, NodeName};
 
 use super::failover;
 use crate::defaults::{defaults_in, lib_dir_of};
@@ -44,7 +44,7 @@ pub(super) struct Settings {
 }
 
 impl OwnAgent {
-    /// Fails unless the store would give a new host all that is in force here.
+    /// Fails unless the store would give a new host all that is in force on the others.
     pub(super) async fn admit(&self) -> Result<Settings> {
         let options = self.options().await?;
         let lib_dir = lib_dir_of(&options);
@@ -53,6 +53,7 @@ impl OwnAgent {
                 remotes.once().await?;
             }
             self.check_applied_objects(&lib_dir.join(k8s::APPLIED_COPY)).await?;
+            self.check_other_hosts().await?;
             crate::cluster_options(&*self.store, &self.cluster, &options).await
         };
         Ok(Settings { options: failover::retry(checks).await?, defaults: defaults_in(&lib_dir)? })
@@ -108,5 +109,21 @@ impl OwnAgent {
             missing.len(),
             copy.display()
         )
+    }
+
+    /// After a recovery on a new machine, this host has no copy.
+    async fn check_other_hosts(&self) -> Result<()> {
+        let prefix = wire::own::kept_objects_prefix(&self.cluster);
+        let reports = kvstore::list(&*self.store, prefix.clone(), 0).await.context("list what the hosts have kept")?;
+        for kv in &reports.kvs {
+            let host = wire::key::name_after(&prefix, &kv.key).and_then(|name| NodeName::try_new(name).ok());
+            let (Some(host), Some(name)) = (host, wire::own::decode_kept_objects(&kv.value).into_iter().next()) else {
+                continue;
+            };
+            let key = wire::own::objects_prefix(&self.cluster) + &name;
+            let stored = self.store.range(Range::key(key)).await.context("read an applied object")?;
+            ensure!(!stored.kvs.is_empty(), k8s::only_on_host(host.as_str(), &name));
+        }
+        Ok(())
     }
 }
