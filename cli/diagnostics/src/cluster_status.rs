@@ -1,10 +1,11 @@
 //! `causeway status --context`: all of Causeway in a Kubernetes cluster, as `cilium status` shows it.
 
 mod backups;
+mod placer;
 mod report;
 mod workload;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::process::ExitCode;
 use std::time::Duration;
 
@@ -84,7 +85,7 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     let has_placer = workloads.iter().any(|workload| workload.name == "causeway-store-placer");
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
         if has_placer {
-            ask_placer(cluster, store).await?;
+            placer::ask(cluster, store).await?;
         }
         backups::ask(cluster, store).await?;
     }
@@ -114,29 +115,6 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) {
             }
         }
     }
-}
-
-/// The placer leaves its notes on the ConfigMap that lists the members.
-async fn ask_placer(cluster: &Cluster, store: &mut Workload) -> Result<()> {
-    let record = cluster.get(&format!("{}/causeway-store-address", cluster.path("configmaps"))).await?;
-    let Some(record) = record else {
-        let problem = "this ConfigMap is missing, so no pod of the store can start: `helm upgrade` makes it again";
-        store.errors.add("causeway-store-address", problem.to_owned());
-        return Ok(());
-    };
-    let notes = &record["metadata"]["annotations"];
-    let members = notes["causeway/members"].as_str().unwrap_or("{}");
-    if serde_json::from_str::<BTreeMap<String, serde_json::Map<String, Value>>>(members).is_err() {
-        let problem = "the annotation causeway/members is damaged, so no pod of the store can start: remove it";
-        store.errors.add("causeway-store-address", problem.to_owned());
-    }
-    if let Some(problem) = notes["causeway/problem"].as_str() {
-        store.errors.add("causeway-store-placer", problem.to_owned());
-    }
-    if let Some(shortfall) = notes["causeway/shortfall"].as_str() {
-        store.notices.add("causeway-store", shortfall.to_owned());
-    }
-    Ok(())
 }
 
 /// How many of the running pods with an address of their own have an endpoint.

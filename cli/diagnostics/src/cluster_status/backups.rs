@@ -25,11 +25,8 @@ pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
         let name = job["metadata"]["name"].as_str().unwrap_or_default();
         for pod in cluster.list(&format!("{}?labelSelector=job-name%3D{name}", cluster.path("pods"))).await? {
             store.add_trouble(&pod, false);
-            if items(&pod["status"]["containerStatuses"]).any(has_failed) {
-                store.errors.add(
-                    CRON_JOB,
-                    format!("an attempt of the backup {name} has failed: see `kubectl logs job/{name}`"),
-                );
+            if let Some(obstacle) = obstacle(name, &pod) {
+                store.errors.add(CRON_JOB, obstacle);
             }
         }
     }
@@ -44,6 +41,16 @@ fn last_failure(cron_job: &Value, jobs: &[Value]) -> Option<String> {
     let last_good = last_good.map_or("none has succeeded".to_owned(), |time| format!("the last good one is of {time}"));
     (end["type"] == "Failed")
         .then(|| format!("the backup {name} has failed ({why}), and {last_good}: see store.backups.volume"))
+}
+
+/// A Job fails only after many attempts, or half an hour.
+fn obstacle(job: &str, pod: &Value) -> Option<String> {
+    if items(&pod["status"]["containerStatuses"]).any(has_failed) {
+        return Some(format!("an attempt of the backup {job} has failed: see `kubectl logs job/{job}`"));
+    }
+    let refusal = items(&pod["status"]["conditions"]).find(|condition| condition["reason"] == "Unschedulable")?;
+    let why = refusal["message"].as_str().unwrap_or_default();
+    Some(format!("no node can run the backup {job} ({why}): see store.backups.volume"))
 }
 
 fn has_failed(container: &Value) -> bool {
@@ -62,6 +69,19 @@ mod tests {
     use serde_json::json;
 
     use super::*;
+
+    #[test]
+    fn a_backup_that_cannot_succeed_counts_before_its_job_fails() {
+        let said = |status: Value| obstacle("job-1", &json!({"status": status}));
+        let ended =
+            |state: &str, code: i64| json!({"containerStatuses": [{state: {"terminated": {"exitCode": code}}}]});
+        assert_eq!([said(json!({"phase": "Pending"})), said(ended("state", 0))], [None, None]);
+        for state in ["state", "lastState"] {
+            assert!(said(ended(state, 1)).unwrap().contains("kubectl logs job/job-1"));
+        }
+        let refusal = json!({"reason": "Unschedulable", "message": "persistentvolumeclaim not found"});
+        assert!(said(json!({"conditions": [refusal]})).unwrap().contains("persistentvolumeclaim not found"));
+    }
 
     /// Regression: every backup failed, and the status was OK.
     #[test]

@@ -20,6 +20,7 @@ mod plan;
 mod record;
 mod restore;
 mod serve;
+mod standing;
 mod survey;
 mod workload;
 

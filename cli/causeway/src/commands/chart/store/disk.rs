@@ -6,8 +6,11 @@ use kvstore_server::{RecoverError, StoredMember};
 
 use super::record::{Disk, Loss, Member};
 
+/// Data that cannot be read is tried again, with a pause of this many times as long as the attempt.
+const PAUSE_FACTOR: u32 = 9;
+
 /// Notes the loss of a member that cannot run as it is recorded, with what the disk has.
-pub(super) fn report(data: &Path, own: &mut Member) {
+pub(super) async fn report(data: &Path, own: &mut Member) {
     if own.disk.is_some() || own.loss == Some(Loss::Data) {
         return;
     }
@@ -16,18 +19,19 @@ pub(super) fn report(data: &Path, own: &mut Member) {
         own.loss = Some(Loss::Data);
         return;
     }
-    match kvstore_server::inspect(data) {
+    let began = runtime::now();
+    match tokio::task::block_in_place(|| kvstore_server::inspect(data)) {
         Ok(stored) => {
-            own.loss = Some(if is_retired || stored.is_removed { Loss::Data } else { Loss::Address });
+            own.loss = Some(if is_retired || stored.is_removed { Loss::Data } else { Loss::Mismatch });
             own.disk = Some(described(stored));
         }
         Err(RecoverError::NothingToKeep) => own.loss = Some(Loss::Data),
         // Data that cannot be read now may be the last there is. Only a store that works gives it up.
-        Err(error) => {
-            if own.loss.replace(Loss::Address).is_none() {
-                eprintln!("warning: cannot read the data in {}: {error}", data.display());
-            }
+        Err(error) if own.loss.is_none() => {
+            eprintln!("warning: cannot read the data in {}: {error}", data.display());
+            own.loss = Some(Loss::Mismatch);
         }
+        Err(_) => runtime::sleep((runtime::now() - began) * PAUSE_FACTOR).await,
     }
 }
 

@@ -14,6 +14,8 @@ const PINNED_BEFORE: &str = "causeway/pinned-before";
 /// Annotations for `causeway status`: why the placer is stuck, and why there are fewer members than were asked for.
 const PROBLEM: &str = "causeway/problem";
 const SHORTFALL: &str = "causeway/shortfall";
+/// The last time that the store was founded anew after a loss. It stays until somebody removes it.
+const FOUNDING: &str = "causeway/founding";
 /// The key that clients read.
 const ADDRESSES: &str = "store.address";
 
@@ -100,7 +102,8 @@ pub(super) enum Loss {
     /// The disk has nothing that a store could go on from.
     Data,
     /// The disk may have data, but not that of the recorded member at the recorded address.
-    Address,
+    #[serde(rename = "address")]
+    Mismatch,
 }
 
 /// The ConfigMap, as it was read.
@@ -160,12 +163,25 @@ impl Record {
 
     /// Fails if the ConfigMap has changed since it was read.
     pub(super) async fn write(&self, connection: &Connection, members: &Members) -> Result<()> {
+        self.write_with(connection, members, None).await
+    }
+
+    /// The same, with the words for a founding that these members mean.
+    pub(super) async fn write_with(
+        &self,
+        connection: &Connection,
+        members: &Members,
+        founding: Option<String>,
+    ) -> Result<()> {
         if *members == self.members {
             return Ok(());
         }
         let addresses: String =
             members.values().filter_map(Member::serving_address).map(|ip| format!("{ip}\n")).collect();
-        let annotations = json!({MEMBERS: serde_json::to_string(members)?, PINNED_BEFORE: null});
+        let mut annotations = json!({MEMBERS: serde_json::to_string(members)?, PINNED_BEFORE: null});
+        if let Some(founding) = founding {
+            annotations[FOUNDING] = founding.into();
+        }
         let patch = json!({
             "metadata": {"resourceVersion": self.version, "annotations": annotations},
             "data": {ADDRESSES: (!addresses.is_empty()).then_some(addresses)},

@@ -16,6 +16,7 @@ use tokio::process::{Child, Command};
 
 use super::membership::url;
 use super::record::{Loss, Member, Members, Origin, Record, Snapshot};
+use super::standing::{Data, Standing};
 use super::{disk, own_address, restore};
 use crate::commands::chart::Object;
 
@@ -120,29 +121,20 @@ impl Serve {
         let mut members = record.members.clone();
         let has_others = members.len() > 1;
         let own = members.get_mut(&self.node_name).context("the placer has no member for this node")?;
-        let is_own_data = files::read(&self.instance_file())?.is_some_and(|instance| instance == own.instance);
         let address = match own.address.filter(own_address::is_local) {
             Some(address) => address,
             None => own_address::find(connection, &self.node_name).await?,
         };
-        let has_data = is_own_data && kvstore_server::has_member(&self.data_dir)?;
-        let has_lost_data =
-            !has_data && (own.role.is_some() || (is_own_data && kvstore_server::is_retired(&self.data_dir)));
-        let has_moved = own.id.is_some() && own.address != Some(address);
-        let is_foreign = has_data && self.is_another_member(own);
-        // A restore makes a member that is alone. A copy of another member's data must not overrule the store.
-        let is_restored = is_foreign
-            && (own.snapshot == Some(Snapshot::InPlace) || (own.loss.is_none() && disk::is_alone(&self.data_dir)));
-        let is_unusable = (is_foreign && !is_restored) || (is_damaged && has_data);
-        if is_restored && has_others {
-            own.snapshot = Some(Snapshot::InPlace);
-        } else if has_lost_data || has_moved || is_unusable || own.loss.is_some() {
-            tokio::task::block_in_place(|| disk::report(&self.data_dir, own));
-        } else {
-            if !is_own_data {
-                self.take_disk(own)?;
+        let data = tokio::task::block_in_place(|| self.data(own, is_damaged))?;
+        match Standing::of(own, data, address, has_others) {
+            Standing::ReplacesOthers => own.snapshot = Some(Snapshot::InPlace),
+            Standing::Lost => disk::report(&self.data_dir, own).await,
+            Standing::Runs => {
+                if data == Data::Earlier {
+                    self.take_disk(own)?;
+                }
+                own.address = Some(address);
             }
-            own.address = Some(address);
         }
         let own = own.clone();
         record.write(connection, &members).await?;
@@ -151,7 +143,7 @@ impl Serve {
                 bail!("a snapshot was restored here, so the placer must make the other members start from it")
             }
             Some(Loss::Data) => bail!("this member's data is gone, so the placer must replace it"),
-            Some(Loss::Address) => bail!(
+            Some(Loss::Mismatch) => bail!(
                 "the record does not fit this node's address or data, so the placer must replace its member or go on from it"
             ),
             None if own.id.is_none() && !own.is_founder() => bail!("the placer has not added this member yet"),
@@ -160,9 +152,26 @@ impl Serve {
         Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
     }
 
-    /// Damage is for the store to find.
-    fn is_another_member(&self, recorded: &Member) -> bool {
-        recorded.id.is_some_and(|id| kvstore_server::stored_member_id(&self.data_dir).is_ok_and(|stored| stored != id))
+    /// Damage is for the store to find, so `is_damaged` is what its last run has shown.
+    fn data(&self, recorded: &Member, is_damaged: bool) -> Result<Data> {
+        let dir = &self.data_dir;
+        if files::read(&self.instance_file())?.is_none_or(|instance| instance != recorded.instance) {
+            return Ok(Data::Earlier);
+        }
+        if !kvstore_server::has_member(dir)? {
+            return Ok(if kvstore_server::is_retired(dir) { Data::Retired } else { Data::Missing });
+        }
+        if is_damaged {
+            return Ok(Data::Damaged);
+        }
+        let is_another = |id| kvstore_server::stored_member_id(dir).is_ok_and(|stored| stored != id);
+        if !recorded.id.is_some_and(is_another) {
+            return Ok(Data::Own);
+        }
+        // A restore makes a member that is alone.
+        let is_restored =
+            recorded.snapshot == Some(Snapshot::InPlace) || (recorded.loss.is_none() && disk::is_alone(dir));
+        Ok(if is_restored { Data::Restored } else { Data::Foreign })
     }
 
     /// Leaves in the data directory only what a new member may start from.

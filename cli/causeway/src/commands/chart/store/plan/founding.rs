@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use super::super::node::{Node, Nodes};
-use super::super::record::{Disk, Loss, Member, Members, Origin};
+use super::super::record::{Disk, Loss, Member, Members, Origin, Role};
 use super::Plan;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -42,7 +42,7 @@ pub(in super::super) fn with_other_disks(members: &Members, nodes: &Nodes, insta
     if is_founding || members.len() + others.len() < 2 {
         return members.clone();
     }
-    let asked = Member { instance: instance.to_owned(), loss: Some(Loss::Address), ..Member::default() };
+    let asked = Member { instance: instance.to_owned(), loss: Some(Loss::Mismatch), ..Member::default() };
     members.clone().into_iter().chain(others.into_iter().map(|name| (name.clone(), asked.clone()))).collect()
 }
 
@@ -70,6 +70,24 @@ impl Plan<'_> {
             None => self.new_member(others.min_by_key(|(_, node)| *node).ok_or(NoFounder::NoNode)?.0, Origin::Nothing),
         };
         Ok([founder].into())
+    }
+
+    /// What is lost if these are the next members, in words. A restore has said that itself.
+    pub(in super::super) fn loss_by(&self, next: &Members) -> Option<String> {
+        let (node, founder) = next.first_key_value().filter(|_| next.len() == 1)?;
+        let is_new = self.members.get(node).is_none_or(|before| before.instance != founder.instance);
+        let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
+        if !is_new || voters == 0 || self.restored().is_some() {
+            return None;
+        }
+        let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
+        match founder.origin {
+            Origin::Nothing => Some("the store began empty, because no member's disk was left".to_owned()),
+            Origin::OwnDisk if voters > 1 && heard <= voters / 2 => Some(format!(
+                "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
+            )),
+            Origin::OwnDisk | Origin::OtherMembers => None,
+        }
     }
 
     fn has_data(&self, name: &str, node: &Node) -> bool {

@@ -35,7 +35,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             all.insert(name.to_owned(), Node::of(&object, &selector, has_pod));
         }
         if role.is_some() || has("founding") {
-            let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Address));
+            let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
             let snapshot = has("restored").then_some(Snapshot::InPlace);
             members.insert(name.to_owned(), Member { role, loss, origin, snapshot, ..Member::default() });
@@ -318,4 +318,16 @@ fn no_voter_leaves_before_another_node_has_the_data() {
         (3, "a voter windows, b voter windows, c voter windows", "abc"),
     ]);
     assert!(with_plan(3, "a voter windows, b windows", |plan| plan.has_no_place()));
+}
+
+#[test]
+fn a_founding_that_may_lose_writes_is_told() {
+    let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
+    assert!(loss("a voter deleted, b").unwrap().contains("began empty"));
+    assert!(loss("a voter #5, b voter deleted, c voter wiped").unwrap().contains("the disk of a"));
+    for harmless in
+        ["a, b", "a voter readdressed #5", "a voter readdressed #5, b voter readdressed #6, c voter deleted"]
+    {
+        assert_eq!(loss(harmless), None, "{harmless}");
+    }
 }

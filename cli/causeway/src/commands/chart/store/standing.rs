@@ -1,0 +1,73 @@
+//! Decides whether a pod may run the member that the record has for its node.
+
+use std::net::IpAddr;
+
+use super::record::Member;
+
+/// What the node's data directory has, compared with the recorded member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Data {
+    /// Whatever it has is of an earlier member.
+    Earlier,
+    Missing,
+    /// The member has stopped for good.
+    Retired,
+    Damaged,
+    Own,
+    /// A copy of another member's, which must not overrule the store.
+    Foreign,
+    /// Somebody has restored a snapshot in its place.
+    Restored,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Standing {
+    Runs,
+    /// The placer must replace the member, or go on from its disk.
+    Lost,
+    /// The placer must make the other members start from this one.
+    ReplacesOthers,
+}
+
+impl Standing {
+    pub(super) fn of(recorded: &Member, data: Data, address: IpAddr, has_others: bool) -> Self {
+        let has_moved = recorded.id.is_some() && recorded.address != Some(address);
+        match data {
+            Data::Restored if has_others => Self::ReplacesOthers,
+            _ if has_moved || recorded.loss.is_some() => Self::Lost,
+            Data::Retired | Data::Damaged | Data::Foreign => Self::Lost,
+            Data::Earlier | Data::Missing if recorded.role.is_some() => Self::Lost,
+            Data::Earlier | Data::Missing | Data::Own | Data::Restored => Self::Runs,
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::record::{Loss, Role};
+    use super::*;
+
+    #[test]
+    fn a_member_that_has_run_needs_its_own_data_and_address() {
+        let (here, there) = (IpAddr::from([192, 0, 2, 1]), IpAddr::from([192, 0, 2, 2]));
+        let new = Member::default();
+        let voter = Member { id: Some(1), role: Some(Role::Voter), address: Some(here), ..Member::default() };
+        let lost = Member { loss: Some(Loss::Mismatch), ..voter.clone() };
+        for (member, data, address, has_others, expected) in [
+            (&new, Data::Earlier, here, true, Standing::Runs),
+            (&new, Data::Missing, here, true, Standing::Runs),
+            (&new, Data::Retired, here, true, Standing::Lost),
+            (&voter, Data::Own, here, true, Standing::Runs),
+            (&voter, Data::Own, there, true, Standing::Lost),
+            (&voter, Data::Earlier, here, true, Standing::Lost),
+            (&voter, Data::Missing, here, false, Standing::Lost),
+            (&voter, Data::Damaged, here, true, Standing::Lost),
+            (&voter, Data::Foreign, here, true, Standing::Lost),
+            (&voter, Data::Restored, there, true, Standing::ReplacesOthers),
+            (&voter, Data::Restored, here, false, Standing::Runs),
+            (&lost, Data::Own, here, true, Standing::Lost),
+        ] {
+            assert_eq!(Standing::of(member, data, address, has_others), expected, "{member:?} with {data:?}");
+        }
+    }
+}
