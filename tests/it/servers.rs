@@ -64,6 +64,7 @@ fn grow(hosts: &Hosts) -> Result<()> {
 /// Regression: `leave` stopped the host and removed its node, and only then found that the store cannot do without its member.
 fn the_learner_takes_the_place_of_a_voter_that_leaves(hosts: &Hosts) -> Result<()> {
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    the_first_token_needs_the_peer_port(a1)?;
     let token = a1.run("causeway kvstore set --key k --value kept; causeway token --server 2>/dev/null")?;
     // Regression: it had written the cluster's keys, and advised to remove a1.
     let a4 = hosts.host("a4")?;
@@ -79,9 +80,24 @@ fn the_learner_takes_the_place_of_a_voter_that_leaves(hosts: &Hosts) -> Result<(
     a1.run("systemctl is-active causeway-agent; causeway node list | grep /a1")?;
     a2.run("systemctl start causeway-store")?;
     says(a1, "causeway status || true", |status| status.contains("a2 (learner) is in sync"))?;
-    a1.run("causeway leave")?;
+    // Regression: after a run that had ended among the last files, the next one waited for the store.
+    a1.fails("mount --bind /etc/causeway/store-admin.yaml{,}; causeway leave")?;
+    a1.run("umount /etc/causeway/store-admin.yaml; causeway leave; test ! -e /etc/causeway/pki")?;
     has_voters(a2, &["a2"])?;
     says(a2, "causeway kvstore get k", |value| value.contains("kept"))
+}
+
+/// Regression: a taken port stopped the store for good. A run that ended before the restart was not finished by the next, which is
+/// the caller's.
+fn the_first_token_needs_the_peer_port(a1: &Host) -> Result<()> {
+    a1.run("python3 -m http.server 2380 >/dev/null 2>&1 & echo $! >other")?;
+    says(a1, "ss -Hltn sport = :2380", |sockets| !sockets.is_empty())?;
+    refuses(a1, "causeway token --server", "another program listens there")?;
+    a1.run(
+        "kill $(cat other); while ss -Hltn sport = :2380 | grep -q .; do sleep 0.1; done
+         mkdir bin; echo -e '#!/bin/sh\nkill -9 $PPID' >bin/systemctl; chmod +x bin/systemctl",
+    )?;
+    a1.fails("PATH=~/bin:$PATH causeway token --server").map(drop)
 }
 
 fn lose_the_first(hosts: &Hosts) -> Result<()> {

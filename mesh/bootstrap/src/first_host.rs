@@ -78,6 +78,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
     let (own, address) = match membership(layout)? {
         Some(member) => {
             check_member(layout, options, &member)?;
+            crate::renew_early_certificates(layout)?;
             if layout.has_own_etcd() {
                 let address = with_own_etcd(layout, options)?;
                 return Ok(Setup {

@@ -47,7 +47,8 @@ pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
     Answering, FormerData, KnownServer, MemberCount, Promotion, ServerKit, admit_servers, ask_members, become_server,
     count_members, known_peer_urls, known_servers, may_have_other_servers, member_name, original_server,
-    prepare_removal, promote_learners, rejoin, remove_own_member, set_data_aside, store_ids, use_own_store,
+    prepare_removal, promote_learners, rejoin, remove_own_member, renew_early_certificates, set_data_aside, store_ids,
+    use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

@@ -15,7 +15,7 @@ mod second_stores;
 mod shared_files;
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, TcpStream};
 use std::path::Path;
 use std::time::Duration;
 
@@ -44,6 +44,7 @@ pub use recovery::{
     set_data_aside, store_ids,
 };
 pub(crate) use renewal::keep_renewing;
+pub use renewal::renew_early_certificates;
 pub(crate) use second_stores::keep_stopping_second_stores;
 pub(crate) use shared_files::share;
 
@@ -79,8 +80,8 @@ pub struct MemberCount {
     pub others: usize,
 }
 
-/// Lets this server's store have further members, and returns the token for them. The flag says that its options have
-/// changed, so that it must be restarted.
+/// Lets this server's store have further members, and returns the token for them. The flag says that the store must be
+/// restarted, because it runs without its peer port.
 ///
 /// # Errors
 ///
@@ -92,6 +93,14 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         layout.pair(ROOT).0.exists() || layout.has_own_etcd(),
         "this cluster began without users in its store: add them first, as docs/store.md says under \"Who may do what\""
     );
+    let options = files::read(&layout.store())?;
+    if options.as_ref().is_some_and(|options| !has_peer_port(options)) {
+        let address = own_address(&member.endpoints)?;
+        ensure!(
+            !listens(address, PEER_PORT),
+            "nothing is changed: the store needs {address}:{PEER_PORT} for further members, and another program listens there"
+        );
+    }
     let mut writer = Writer::new(layout);
     writer.pair(MEMBERS_CA, || Ok(Authority::create(&format!("{OF_NAMED_MEMBERS}{}", member.own.name))?.1))?;
     let path = layout.pki().join(SECRET);
@@ -102,7 +111,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     if layout.has_own_etcd() {
         return Ok((token, false));
     }
-    let options = files::read(&layout.store())?.with_context(|| format!("{} is missing", layout.store().display()))?;
+    let options = options.with_context(|| format!("{} is missing", layout.store().display()))?;
     let lacks_peers = !has_peer_port(&options);
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
@@ -110,7 +119,14 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         let named = with_name(&options, node);
         files::write_options(&layout.store(), &(named + &config_files::store_peers(&peer_url(address), &[], layout)))?;
     }
-    Ok((token, lacks_peers))
+    // An earlier run may have ended before the restart.
+    let runs_alone = |address| listens(address, STORE_PORT) && !listens(address, PEER_PORT);
+    Ok((token, lacks_peers || own_address(&member.endpoints).is_ok_and(runs_alone)))
+}
+
+/// Whether a program of this host takes connections there.
+fn listens(address: Ipv4Addr, port: u16) -> bool {
+    TcpStream::connect_timeout(&SocketAddr::from((address, port)), ASKING).is_ok()
 }
 
 /// Writes all that makes a host of the cluster a server, and adds its store, if it has one, as a learner. `store.yaml` is written last, so a
@@ -163,11 +179,17 @@ pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, ad
 pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -> Result<()> {
     let (endpoints, began) = ([client_url(address)], runtime::now());
     let config = EtcdConfig { endpoints: endpoints.to_vec(), ..root_config(layout)? };
+    let since = runtime::wall();
     while let Err(error) = is_in_sync(&config).await {
         if runtime::now() > began + wait {
+            let question = format!("does a firewall let TCP {PEER_PORT} through between the servers?");
+            let hint = match crate::last_error("causeway-store", since) {
+                Some(logged) if !listens(address, STORE_PORT) => format!("it does not start: {logged}."),
+                Some(logged) => format!("{question} It has logged: {logged}."),
+                None => question,
+            };
             return Err(error).context(format!(
-                "this host's store has not caught up: does a firewall let TCP {PEER_PORT} through between the servers? \
-                 `journalctl -u causeway-store` has its log"
+                "this host's store has not caught up: {hint} `journalctl -u causeway-store` has its log"
             ));
         }
         tokio::time::sleep(Duration::from_millis(250)).await;

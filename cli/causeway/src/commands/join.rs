@@ -6,7 +6,6 @@ use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
 use bootstrap::{Address, FormerData, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
-use kvstore_server::RecoverError;
 use model::NodeName;
 
 use super::host::{self, Host};
@@ -42,6 +41,7 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
         return join(&args, &layout).await;
     }
     let node = host::node_name(&layout)?;
+    bootstrap::renew_early_certificates(&layout)?;
     let (kit, local) = bootstrap::fetch_server_kit(&args.first_host, &args.token, &node).await?;
     args.token = kit.plain_token(&args.token);
     // The agent of a server that comes back may reach no store before its own member runs.
@@ -94,9 +94,8 @@ fn is_own_token(args: &Args, layout: &Layout) -> Result<bool> {
 
 async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
     let data = super::downgrade::data_dir(layout)?;
-    let is_damaged =
-        |error| matches!(error, RecoverError::Disk(_) | RecoverError::Checkpoint { .. } | RecoverError::Raft(_));
-    let has_member = kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(is_damaged);
+    let has_member =
+        kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(|error| error.is_unreadable());
     let former = if has_member {
         FormerData::Usable
     } else if kvstore_server::has_writes_that_others_lack(&data) && !args.force {

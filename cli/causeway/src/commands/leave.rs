@@ -47,7 +47,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
     // Without an answer it counts as the last server, so that --force is needed.
     let has_own_etcd = layout.has_own_etcd();
-    let original = bootstrap::original_server(&layout).await?;
+    // Also after an earlier run that has ended among the last files.
+    let has_no_store = !has_own_etcd && !layout.store().exists() && !layout.store_data.exists();
+    let original = if has_no_store { None } else { bootstrap::original_server(&layout).await? };
     if let Some(original) = original {
         ensure!(
             args.force,
@@ -55,10 +57,12 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
              server stays as it is"
         );
     }
-    let counted = match bootstrap::may_have_other_servers(&layout) && !has_own_etcd && original.is_none() {
+    let may_be_member = bootstrap::may_have_other_servers(&layout) && !has_own_etcd && original.is_none();
+    let counted = match may_be_member {
         true => bootstrap::count_members(&layout).await,
         false => Ok(bootstrap::MemberCount::default()),
     };
+    let counted = if has_no_store { Ok(counted.unwrap_or_default()) } else { counted };
     let others = counted.as_ref().map_or(0, |members| members.others);
     let has_other_servers = others > 0;
     if !args.force {
@@ -77,7 +81,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
             "nothing is changed: this server has acknowledged writes that the other members have forgotten. Keep them by `causeway \
              recover --force`, or repeat with --force to delete them"
         );
-        check_nothing_is_lost(&member, has_other_servers)?;
+        check_nothing_is_lost(&member, has_other_servers || has_no_store)?;
     }
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
     if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout).await {
@@ -134,8 +138,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn check_nothing_is_lost(member: &Membership, has_other_servers: bool) -> Result<()> {
-    if member.is_first && !has_other_servers {
+fn check_nothing_is_lost(member: &Membership, is_dispensable: bool) -> Result<()> {
+    if member.is_first && !is_dispensable {
         bail!(
             "this is the first host of cluster {}: leaving deletes its store and its authority, and ends the cluster for \
              all its hosts; repeat with --force to confirm",

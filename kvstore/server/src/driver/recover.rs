@@ -98,6 +98,17 @@ impl RecoverError {
             _ => false,
         }
     }
+
+    /// Whether no member can start on this data, whatever is at fault. Room on a full disk would mend it.
+    pub fn is_unreadable(&self) -> bool {
+        match self {
+            Self::Disk(error) => !matches!(
+                error.downcast_ref(),
+                Some(DiskError::Io { source, .. }) if source.kind() == std::io::ErrorKind::StorageFull
+            ),
+            _ => self.is_damage(),
+        }
+    }
 }
 
 #[derive(Debug, thiserror::Error)]

@@ -1,4 +1,4 @@
-//! Renews the certificates of this server's member. The store uses changed files for its next connection.
+//! Renews the certificates of this server's member, and those that a wrong clock has made. The store uses changed files for its next connection.
 
 use std::path::{Path, PathBuf};
 use std::time::{Duration, SystemTime};
@@ -7,10 +7,13 @@ use anyhow::Result;
 use certificates::Details;
 
 use super::{MEMBERS_CA, authority};
+use crate::accounts::ROOT;
 use crate::first_host::Writer;
-use crate::{Layout, files};
+use crate::{Layout, files, hubble};
 
 const PAIRS: [&str; 2] = ["member", "member-client"];
+/// Those of a server that the cluster's authority has signed.
+const OF_CLUSTER: [&str; 4] = ["store", "client", ROOT, hubble::PAIR];
 const EVERY: Duration = Duration::from_secs(20);
 
 /// Never returns.
@@ -24,6 +27,32 @@ pub(crate) async fn keep_renewing(pki: PathBuf) {
         said = problem;
         tokio::time::sleep(EVERY).await;
     }
+}
+
+/// Renews a server's certificates that were issued while its clock was ahead. Neither store nor join server starts with those.
+///
+/// # Errors
+///
+/// When a file cannot be read or written.
+pub fn renew_early_certificates(layout: &Layout) -> Result<()> {
+    renew_early(layout, runtime::wall())
+}
+
+fn renew_early(layout: &Layout, now: SystemTime) -> Result<()> {
+    let details = |name| anyhow::Ok(files::read(&layout.pair(name).0)?.and_then(|text| Details::first(&text)));
+    for (issuer, names) in [("ca", &OF_CLUSTER[..]), (MEMBERS_CA, &PAIRS)] {
+        // If the authority is not valid yet either, the clock is rather behind now.
+        let Some(signer) = details(issuer)?.filter(|signer| signer.not_before <= now) else { continue };
+        if !layout.pair(issuer).1.exists() {
+            continue;
+        }
+        for name in names {
+            if let Some(early) = details(name)?.filter(|own| now < own.not_before && own.is_signed_by(&signer)) {
+                Writer::new(layout).replace_pair(name, &authority(layout, issuer)?.renew(&early.pem())?)?;
+            }
+        }
+    }
+    Ok(())
 }
 
 fn renew(pki: &Path, now: SystemTime) -> Result<()> {
@@ -44,6 +73,26 @@ mod tests {
     use certificates::authority::Authority;
 
     use super::*;
+
+    /// Regression: after `recover --address` with a clock that was ahead, no command made the store start.
+    #[test]
+    fn what_is_younger_than_today_is_issued_again() {
+        let folder = tempfile::tempdir().unwrap();
+        let layout = Layout { config: folder.path().to_owned(), ..Layout::default() };
+        files::folder(&layout.pki()).unwrap();
+        let (authority, pair) = Authority::create("alpha").unwrap();
+        let today = Details::first(&pair.certificate).unwrap().not_before;
+        // Certificates count in seconds.
+        std::thread::sleep(Duration::from_secs(1));
+        let store = authority.issue("store", &["192.0.2.1".to_owned()], certificates::Purpose::Server).unwrap();
+        let mut writer = Writer::new(&layout);
+        writer.replace_pair("ca", &pair).unwrap();
+        writer.replace_pair("store", &store).unwrap();
+        for (now, is_renewed) in [(runtime::wall(), false), (today - EVERY, false), (today, true)] {
+            renew_early(&layout, now).unwrap();
+            assert_eq!(files::read(&layout.pair("store").0).unwrap().unwrap() != store.certificate, is_renewed);
+        }
+    }
 
     #[test]
     fn they_are_renewed_after_half_their_time_and_after_a_wrong_clock() {
