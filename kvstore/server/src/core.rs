@@ -30,6 +30,7 @@ mod leases;
 mod member_calls;
 pub(crate) mod members;
 pub(crate) mod message;
+mod name;
 mod options;
 mod peers;
 mod proposals;

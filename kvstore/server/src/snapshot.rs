@@ -88,10 +88,11 @@ pub fn keys(path: &Path, prefix: &str) -> Result<Vec<String>, SnapshotError> {
     let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
     let mut keys = Vec::new();
     state.store.each(&from_prefix, state.store.revision(), |kv| {
-        if !kv.key.starts_with(prefix.as_bytes()) {
+        let key = kv.key.joined();
+        if !key.starts_with(prefix.as_bytes()) {
             return ControlFlow::Break(());
         }
-        keys.push(String::from_utf8_lossy(kv.key).into_owned());
+        keys.push(String::from_utf8_lossy(&key).into_owned());
         ControlFlow::Continue(())
     });
     Ok(keys)

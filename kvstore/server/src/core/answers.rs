@@ -139,9 +139,7 @@ impl Core {
                 let mut keys: Vec<Bytes> = Vec::new();
                 if wants_keys {
                     self.state.permit_lease(&self.state.auth.identify(caller)?, id, Access::Read)?;
-                    keys.extend(
-                        self.state.leases.keys(id).map(|key| Bytes::copy_from_slice(self.state.store.name(key))),
-                    );
+                    keys.extend(self.state.leases.keys(id).map(|key| self.state.store.name(key)));
                     keys.sort_unstable();
                 }
                 let (ttl, granted_ttl) =

@@ -9,16 +9,18 @@
 
 use std::{ops::ControlFlow, time::Instant};
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use prost::Message;
 
 use super::{
     auth::{Auth, AuthRows},
+    encode,
     history::History,
     leases::{LeaseRow, Leases},
     members::Members,
+    name::Name,
     state::State,
-    store::{DumpCursor, DumpScope, KeyDump, Store, VersionDump},
+    store::{DumpCursor, DumpScope, KeyDump, Loader, VersionDump},
 };
 
 /// The version of these frames.
@@ -174,15 +176,38 @@ impl Checkpointer {
             return Some(head.encode_to_vec());
         }
         let start = self.next.take()?;
-        let (mut keys, mut bytes) = (Keys::default(), 0);
+        let (mut frame, mut keys) = (BytesMut::new(), 0);
         self.next = state.store.dump(&start, self.scope, |dump| {
-            bytes += dump.key.len() + dump.versions.iter().map(|version| version.value.len()).sum::<usize>();
-            keys.keys.push(dump.into());
-            let full = bytes >= FRAME_BYTES || keys.keys.len() >= FRAME_KEYS;
+            put_key(&mut frame, dump);
+            keys += 1;
+            let full = frame.len() >= FRAME_BYTES || keys >= FRAME_KEYS;
             if full { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
         });
-        Some(keys.encode_to_vec())
+        Some(frame.into())
     }
+}
+
+/// Appends a [`KeyRow`] to an encoded [`Keys`], straight from the store's memory.
+fn put_key(frame: &mut BytesMut, dump: &KeyDump) {
+    let numbers = |version: &VersionDump| {
+        [version.revision, version.sub.into(), version.created, version.version, version.lease].map(i64::cast_unsigned)
+    };
+    let version_len = |version: &VersionDump| {
+        numbers(version).into_iter().map(encode::number_len).sum::<usize>() + encode::piece_len(version.value)
+    };
+    let versions_len: usize = dump.versions.iter().map(|version| encode::nested_len(version_len(version))).sum();
+    let len = encode::name_len(dump.key) + versions_len + encode::number_len(dump.is_part.into());
+    frame.reserve(encode::nested_len(len));
+    encode::begin(frame, 1, len);
+    encode::name(frame, 1, dump.key);
+    for version in &dump.versions {
+        encode::begin(frame, 2, version_len(version));
+        for (field, number) in (1..).zip(numbers(version)) {
+            encode::number(frame, field, number);
+        }
+        encode::piece(frame, 6, version.value);
+    }
+    encode::number(frame, 3, dump.is_part.into());
 }
 
 /// The log index and term in the first frame.
@@ -206,37 +231,15 @@ pub(crate) fn load<E: From<CheckpointError>>(
     }
     let mut leases = Leases::default();
     head.leases.iter().for_each(|lease| leases.insert(now, *lease));
-    let mut failed = None;
-    let mut last = Bytes::new();
-    let keys = frames.map_while(|frame| {
-        let keys = frame.and_then(|frame| {
-            Keys::decode(Bytes::from(frame)).map_err(|source| CheckpointError::Decode { what: "keys", source }.into())
-        });
-        match keys {
-            Ok(keys) => Some(keys.keys),
-            Err(error) => {
-                failed = Some(error);
-                None
-            }
+    let mut loader = Loader::new(head.revision, head.compacted);
+    for frame in frames {
+        let keys =
+            Keys::decode(Bytes::from(frame?)).map_err(|source| CheckpointError::Decode { what: "keys", source })?;
+        if let Some(row) = keys.keys.iter().find(|row| !loader.add(&row.dump())) {
+            return Err(CheckpointError::Order(String::from_utf8_lossy(&row.key).into_owned()).into());
         }
-    });
-    let mut unordered = None;
-    let keys = keys.flatten().map_while(|row| {
-        let is_in_order = row.key > last || (row.is_part && row.key == last);
-        if !is_in_order || row.versions.is_empty() {
-            unordered = Some(String::from_utf8_lossy(&row.key).into_owned());
-            return None;
-        }
-        last = row.key.clone();
-        Some(KeyDump::from(row))
-    });
-    let store = Store::load(head.revision, head.compacted, keys, |lease, key| leases.attach(lease, key));
-    if let Some(error) = failed {
-        return Err(error);
     }
-    if let Some(key) = unordered {
-        return Err(CheckpointError::Order(key).into());
-    }
+    let store = loader.finish(|lease, key| leases.attach(lease, key));
     let alarms = head.alarms.iter().map(|alarm| (alarm.kind, alarm.member)).collect();
     Ok(State {
         store,
@@ -254,30 +257,36 @@ pub(crate) fn load<E: From<CheckpointError>>(
     })
 }
 
-impl From<KeyDump> for KeyRow {
-    fn from(dump: KeyDump) -> Self {
-        let versions = dump.versions.into_iter().map(|version| VersionRow {
+impl KeyRow {
+    fn dump(&self) -> KeyDump<'_> {
+        let versions = self.versions.iter().map(|version| VersionDump {
             revision: version.revision,
             sub: version.sub,
             created: version.created,
             version: version.version,
             lease: version.lease,
-            value: version.value,
+            value: &version.value,
         });
-        Self { key: dump.key, versions: versions.collect(), is_part: dump.is_part }
+        KeyDump { key: Name::whole(&self.key), versions: versions.collect(), is_part: self.is_part }
     }
 }
 
-impl From<KeyRow> for KeyDump {
-    fn from(row: KeyRow) -> Self {
-        let versions = row.versions.into_iter().map(|version| VersionDump {
-            revision: version.revision,
-            sub: version.sub,
-            created: version.created,
-            version: version.version,
-            lease: version.lease,
-            value: version.value,
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_key_is_written_as_its_message_would_be() {
+        let put =
+            VersionRow { revision: 300, sub: 2, created: 7, version: 1 << 40, lease: -5, value: vec![1; 200].into() };
+        let delete = VersionRow { revision: 301, ..VersionRow::default() };
+        let keys = [false, true].map(|is_part| KeyRow {
+            key: "key".into(),
+            versions: vec![put.clone(), delete.clone()],
+            is_part,
         });
-        Self { key: row.key, versions: versions.collect(), is_part: row.is_part }
+        let mut frame = BytesMut::new();
+        keys.iter().for_each(|row| put_key(&mut frame, &row.dump()));
+        assert_eq!(frame, Keys { keys: keys.into() }.encode_to_vec());
     }
 }

@@ -5,7 +5,7 @@
 
 use bytes::{Bytes, BytesMut};
 
-use super::store::Kv;
+use super::{name::Name, store::Kv};
 
 const VARINT: u8 = 0;
 const BYTES: u8 = 2;
@@ -44,19 +44,31 @@ pub(crate) fn number(buf: &mut BytesMut, field: u8, value: u64) {
     }
 }
 
-fn number_len(value: u64) -> usize {
+pub(crate) fn number_len(value: u64) -> usize {
     if value == 0 { 0 } else { 1 + varint_len(value) }
 }
 
-fn piece(buf: &mut BytesMut, field: u8, bytes: &[u8]) {
+pub(crate) fn piece(buf: &mut BytesMut, field: u8, bytes: &[u8]) {
     if !bytes.is_empty() {
         begin(buf, field, bytes.len());
         buf.extend_from_slice(bytes);
     }
 }
 
-fn piece_len(bytes: &[u8]) -> usize {
+pub(crate) fn piece_len(bytes: &[u8]) -> usize {
     if bytes.is_empty() { 0 } else { nested_len(bytes.len()) }
+}
+
+pub(crate) fn name(buf: &mut BytesMut, field: u8, name: Name) {
+    if name.len() > 0 {
+        begin(buf, field, name.len());
+        buf.extend_from_slice(name.prefix);
+        buf.extend_from_slice(name.rest);
+    }
+}
+
+pub(crate) fn name_len(name: Name) -> usize {
+    if name.len() == 0 { 0 } else { nested_len(name.len()) }
 }
 
 /// Writes the tag and length of a nested message or a byte string.
@@ -65,7 +77,7 @@ pub(crate) fn begin(buf: &mut BytesMut, field: u8, len: usize) {
     varint(buf, len as u64);
 }
 
-fn nested_len(len: usize) -> usize {
+pub(crate) fn nested_len(len: usize) -> usize {
     1 + varint_len(len as u64) + len
 }
 
@@ -99,7 +111,7 @@ impl Header {
 
 impl Kv<'_> {
     pub(crate) fn encoded_len(&self) -> usize {
-        piece_len(self.key)
+        name_len(self.key)
             + number_len(self.created as u64)
             + number_len(self.modified as u64)
             + number_len(self.version as u64)
@@ -115,7 +127,7 @@ impl Kv<'_> {
 
     /// Encodes the key as a message of its own.
     pub(crate) fn put_fields(&self, buf: &mut BytesMut) {
-        piece(buf, 1, self.key);
+        name(buf, 1, self.key);
         number(buf, 2, self.created as u64);
         number(buf, 3, self.modified as u64);
         number(buf, 4, self.version as u64);
@@ -125,7 +137,7 @@ impl Kv<'_> {
 
     pub(crate) fn message(&self) -> crate::pb::mvccpb::KeyValue {
         crate::pb::mvccpb::KeyValue {
-            key: Bytes::copy_from_slice(self.key),
+            key: self.key.to_vec().into(),
             create_revision: self.created,
             mod_revision: self.modified,
             version: self.version,
@@ -158,9 +170,16 @@ mod tests {
     fn bytes_are_those_of_the_generated_messages() {
         let long = vec![7; 300];
         let kvs = [
-            Kv { key: b"k", value: b"", created: 1, modified: 1, version: 1, lease: 0 },
-            Kv { key: b"key", value: &long, created: 300, modified: i64::MAX, version: 1 << 40, lease: -5 },
-            Kv { key: b"gone", value: b"", created: 0, modified: 9, version: 0, lease: 0 },
+            Kv { key: Name::whole(b"k"), value: b"", created: 1, modified: 1, version: 1, lease: 0 },
+            Kv {
+                key: Name { prefix: b"k", rest: b"ey" },
+                value: &long,
+                created: 300,
+                modified: i64::MAX,
+                version: 1 << 40,
+                lease: -5,
+            },
+            Kv { key: Name::whole(b"gone"), value: b"", created: 0, modified: 9, version: 0, lease: 0 },
         ];
         let header = Header { cluster: u64::MAX, member: 3, revision: 77, term: 2 };
         let mut buf = BytesMut::new();

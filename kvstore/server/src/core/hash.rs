@@ -48,7 +48,7 @@ impl HashJob {
         // The result must not depend on how much compaction has freed already.
         let scope = DumpScope { from_revision: compacted, to_revision: self.revision, whole_bytes: PART_BYTES };
         let next = state.store.dump(&self.next, scope, |key| {
-            hash = add(hash, compacted, &key);
+            hash = add(hash, compacted, key);
             keys += 1;
             bytes += key.versions.iter().map(|version| version.value.len()).sum::<usize>();
             if keys == KEYS_A_STEP || bytes >= BYTES_A_STEP {
@@ -90,11 +90,12 @@ fn add(mut hash: u32, compacted: i64, dump: &KeyDump) -> u32 {
         if version.version == 0 && version.revision <= compacted {
             continue;
         }
-        hash = crc32c::crc32c_append(hash, &dump.key);
+        hash = crc32c::crc32c_append(hash, dump.key.prefix);
+        hash = crc32c::crc32c_append(hash, dump.key.rest);
         for number in [version.revision, i64::from(version.sub), version.created, version.version, version.lease] {
             hash = crc32c::crc32c_append(hash, &number.to_le_bytes());
         }
-        hash = crc32c::crc32c_append(hash, &version.value);
+        hash = crc32c::crc32c_append(hash, version.value);
     }
     hash
 }

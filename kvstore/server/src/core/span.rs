@@ -2,6 +2,8 @@
 
 use bytes::Bytes;
 
+use super::name::Name;
+
 #[derive(Debug, Clone, PartialEq, Eq, Hash)]
 pub(crate) struct Span {
     start: Bytes,
@@ -40,16 +42,20 @@ impl Span {
     }
 
     /// Whether the span contains `key`, which is not before its start.
-    pub(crate) fn reaches(&self, key: &[u8]) -> bool {
+    pub(crate) fn reaches_name(&self, key: Name) -> bool {
         match &self.end {
-            End::One => *key == self.start[..],
-            End::Before(end) => *key < end[..],
+            End::One => key.compare(&self.start).is_eq(),
+            End::Before(end) => key.compare(end).is_lt(),
             End::None => true,
         }
     }
 
     pub(crate) fn contains(&self, key: &[u8]) -> bool {
-        *key >= self.start[..] && self.reaches(key)
+        self.contains_name(Name::whole(key))
+    }
+
+    pub(crate) fn contains_name(&self, key: Name) -> bool {
+        key.compare(&self.start).is_ge() && self.reaches_name(key)
     }
 
     /// The exclusive end; `None` if there is no end. Not for single keys.

@@ -323,7 +323,7 @@ impl State {
     /// Deletes all keys of the lease at one revision, in key order.
     fn revoke(&mut self, id: i64) -> Result<(), Failure> {
         let keys = self.leases.revoke(id).ok_or(Failure::LeaseNotFound)?;
-        let mut names: Vec<Bytes> = keys.iter().map(|key| Bytes::copy_from_slice(self.store.name(*key))).collect();
+        let mut names: Vec<Bytes> = keys.iter().map(|key| self.store.name(*key)).collect();
         names.sort_unstable();
         let mut sub = 0;
         for name in names {

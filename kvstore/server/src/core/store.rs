@@ -16,6 +16,7 @@ mod index;
 mod keys;
 mod load;
 mod page_counts;
+mod prefixes;
 mod read;
 mod versions;
 mod write;
@@ -30,7 +31,7 @@ use versions::Versions;
 
 pub(crate) use history::VersionPlace;
 pub(crate) use keys::KeyId;
-pub(crate) use load::{DumpCursor, DumpScope, KeyDump, PART_BYTES, VersionDump};
+pub(crate) use load::{DumpCursor, DumpScope, KeyDump, Loader, PART_BYTES, VersionDump};
 pub(crate) use read::{Kv, Order, Page, RevisionFilter};
 pub(crate) use write::Change;
 
@@ -117,6 +118,6 @@ impl Store {
     }
 
     fn names<'a>(&'a self, span: &'a Span) -> impl Iterator<Item = KeyId> + 'a {
-        self.index.from(&self.keys, span.start()).take_while(|id| span.reaches(self.keys.name(*id)))
+        self.index.from(&self.keys, span.start()).take_while(|id| span.reaches_name(self.keys.name(*id)))
     }
 }

@@ -104,6 +104,8 @@ pub(crate) struct Hub {
     free: Vec<GroupId>,
     by_spec: HashMap<Spec, GroupId>,
     matcher: Matcher,
+    /// Where the pieces of a key are joined for the matcher.
+    key_buffer: Vec<u8>,
     lagging: VecDeque<(StreamId, i64)>,
     future: BTreeSet<(i64, StreamId, i64)>,
     /// Groups whose events wait for the end of a pause.
@@ -140,6 +142,7 @@ impl Hub {
             free: Vec::new(),
             by_spec: HashMap::new(),
             matcher: Matcher::default(),
+            key_buffer: Vec::new(),
             lagging: VecDeque::new(),
             future: BTreeSet::new(),
             paused: BTreeSet::new(),
@@ -293,7 +296,7 @@ impl Hub {
         }
         let mut touched = Vec::new();
         for (kv, before) in store.changes(self.published + 1) {
-            for group in self.matcher.find(kv.key) {
+            for group in self.matcher.find(kv.key.joined_in(&mut self.key_buffer)) {
                 let row = &mut self.groups[group as usize];
                 if row.members.is_empty() {
                     continue;

@@ -2,6 +2,7 @@
 
 use std::{cmp::Ordering, ops::ControlFlow};
 
+use crate::core::name::Name;
 use crate::{
     core::{
         span::Span,
@@ -14,7 +15,7 @@ use crate::{
 };
 
 /// A key that does not exist, as a compare sees it. Its value cannot be compared.
-const ABSENT: Kv = Kv { key: &[], value: &[], created: 0, modified: 0, version: 0, lease: 0 };
+const ABSENT: Kv = Kv { key: Name::whole(&[]), value: &[], created: 0, modified: 0, version: 0, lease: 0 };
 
 /// Whether every key in the compare's range satisfies it. A missing key counts as one with version 0.
 pub(super) fn holds(store: &Store, revision: i64, compare: &pb::Compare) -> bool {

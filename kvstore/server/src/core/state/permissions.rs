@@ -80,7 +80,7 @@ impl State {
             return Ok(());
         }
         for key in self.leases.keys(id) {
-            let span = Span::new(Bytes::copy_from_slice(self.store.name(key)), Bytes::new());
+            let span = Span::new(self.store.name(key), Bytes::new());
             self.auth.permit_keys(principal, access, &span)?;
         }
         Ok(())

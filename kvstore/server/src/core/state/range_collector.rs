@@ -5,6 +5,7 @@ use std::{cmp::Ordering, ops::ControlFlow};
 use bytes::Bytes;
 
 use super::range::KEYS_A_STEP;
+use crate::core::name::Name;
 use crate::{
     core::{
         failure::Failure,
@@ -130,7 +131,7 @@ fn compare(order: Option<(Order, bool)>, a: &Kv, b: &Kv) -> Ordering {
 
 fn borrowed(kv: &KeyValue) -> Kv<'_> {
     let &KeyValue { create_revision: created, mod_revision: modified, version, lease, .. } = kv;
-    Kv { key: &kv.key, value: &kv.value, created, modified, version, lease }
+    Kv { key: Name::whole(&kv.key), value: &kv.value, created, modified, version, lease }
 }
 
 pub(super) fn is_sorted_or_selected(request: &pb::RangeRequest) -> bool {

@@ -20,7 +20,7 @@ const LARGEST: usize = 32 << 10;
 /// Large enough for many small slots, and small enough that a class with a single piece costs little.
 const CHUNK: usize = 64 << 10;
 /// All sizes are multiples of this.
-const GRAIN: usize = 16;
+pub(super) const GRAIN: usize = 16;
 const GRAINS_PER_CHUNK: usize = CHUNK / GRAIN;
 const CLASS_SHIFT: u32 = 56;
 const LEN_SHIFT: u32 = 40;

@@ -59,7 +59,7 @@ impl Store {
                 self.drop_version(number);
                 if version.newer == super::versions::NONE {
                     self.index.remove(&self.keys, version.key);
-                    self.size = self.size.saturating_sub(self.keys.cost(self.keys.name(version.key)));
+                    self.size = self.size.saturating_sub(self.keys.cost(self.keys.name(version.key).len()));
                     self.keys.remove(version.key);
                 }
             }

@@ -37,7 +37,7 @@ impl Store {
         let span = Span::new(start.clone(), Bytes::from_static(&[0]));
         for (count, id) in self.names(&span).enumerate() {
             if count == keys {
-                return Some(Bytes::copy_from_slice(self.keys.name(id)));
+                return Some(self.name(id));
             }
             let mut next = self.versions.at(self.keys.newest(id), revision);
             while let Some(number) = next {
@@ -69,8 +69,8 @@ impl Store {
     pub(crate) fn restore_version(&mut self, revision: i64, sub: u32, kv: &KeyValue) -> Change {
         let known = self.index.find(&self.keys, &kv.key);
         let (id, older) = match known {
-            Some(id) => (id, self.keys.newest(id)),
-            None => (self.keys.insert(&kv.key, NONE, false), NONE),
+            Ok(id) => (id, self.keys.newest(id)),
+            Err(relative) => (self.keys.insert(&kv.key, relative), NONE),
         };
         let before = self.versions.details(older);
         let (created, version, lease) = (kv.create_revision, kv.version, kv.lease);
@@ -78,11 +78,11 @@ impl Store {
         let number = self.versions.insert(&new_version, true);
         let lives = version != 0;
         self.keys.set_newest(id, number, lives);
-        if known.is_none() {
-            self.index.insert(&self.keys, id);
-            self.size += self.keys.cost(&kv.key);
+        if known.is_err() {
+            self.index.insert(&self.keys, id, &kv.key);
+            self.size += self.keys.cost(kv.key.len());
         } else if before.is_some() != lives {
-            self.index.recount(&self.keys, id, lives);
+            self.index.recount(&kv.key, lives);
         }
         self.size += self.versions.cost(kv.value.len());
         self.revision = revision;

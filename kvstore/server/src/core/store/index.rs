@@ -6,7 +6,7 @@
 mod inner;
 
 use self::inner::{Child, Inner, separator};
-use super::keys::{KeyId, Keys};
+use super::keys::{KeyId, Keys, SHARING_KEYS};
 
 const WIDTH: usize = 64;
 
@@ -56,12 +56,15 @@ impl Index {
         index
     }
 
-    pub(crate) fn find(&self, keys: &Keys, key: &[u8]) -> Option<KeyId> {
+    /// If the key is missing, the error may be a relative for [`Keys::insert`].
+    pub(crate) fn find(&self, keys: &Keys, key: &[u8]) -> Result<KeyId, Option<KeyId>> {
         let mut node = self.root;
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    return held.binary_search_by(|id| keys.name(*id).cmp(key)).ok().map(|at| held[at]);
+                    let relative =
+                        |at: usize| held.get(at.checked_sub(SHARING_KEYS).unwrap_or(at + SHARING_KEYS)).copied();
+                    return held.binary_search_by(keys.compare_with(key)).map(|at| held[at]).map_err(relative);
                 }
                 Node::Inner(inner) => node = inner.children()[inner.place_of(key)].node,
             }
@@ -69,8 +72,8 @@ impl Index {
     }
 
     /// Inserts a key that is not in the index.
-    pub(crate) fn insert(&mut self, keys: &Keys, id: KeyId) {
-        if let Some(split) = self.insert_in(keys, self.root, id, keys.name(id)) {
+    pub(crate) fn insert(&mut self, keys: &Keys, id: KeyId, key: &[u8]) {
+        if let Some(split) = self.insert_in(keys, self.root, id, key) {
             let lower = Child { node: self.root, separator: Box::default(), live: self.live(keys) as u32 };
             self.root = self.add_inner(vec![lower, split]).node;
         }
@@ -78,7 +81,7 @@ impl Index {
 
     /// Removes a key. Its ID must still have its name.
     pub(crate) fn remove(&mut self, keys: &Keys, id: KeyId) {
-        self.remove_in(keys, self.root, keys.name(id), u32::from(keys.is_live(id)));
+        self.remove_in(keys, self.root, &keys.name(id).joined(), u32::from(keys.is_live(id)));
         while let Node::Inner(inner) = &self.nodes[self.root as usize] {
             let children = inner.children();
             match children.len() {
@@ -96,8 +99,7 @@ impl Index {
     }
 
     /// Updates the counts after a key was created or deleted.
-    pub(crate) fn recount(&mut self, keys: &Keys, id: KeyId, lives: bool) {
-        let key = keys.name(id);
+    pub(crate) fn recount(&mut self, key: &[u8], lives: bool) {
         let mut node = self.root;
         while let Node::Inner(inner) = &mut self.nodes[node as usize] {
             let at = inner.place_of(key);
@@ -114,7 +116,7 @@ impl Index {
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    let at = held.partition_point(|id| keys.name(*id) < key);
+                    let at = place_in(held, keys, key);
                     return before + u64::from(live(keys, &held[..at]));
                 }
                 Node::Inner(inner) => {
@@ -142,7 +144,7 @@ impl Index {
         loop {
             match &self.nodes[node as usize] {
                 Node::Leaf(held) => {
-                    way.push((node, held.partition_point(|id| keys.name(*id) < key)));
+                    way.push((node, place_in(held, keys, key)));
                     break;
                 }
                 Node::Inner(inner) => {
@@ -182,7 +184,7 @@ impl Index {
     fn insert_in(&mut self, keys: &Keys, node: u32, id: KeyId, key: &[u8]) -> Option<Child> {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
-                let at = held.partition_point(|other| keys.name(*other) < key);
+                let at = place_in(held, keys, key);
                 held.insert(at, id);
                 // Keys that come in order would leave every leaf half empty.
                 let kept = if at == WIDTH - 1 { WIDTH * 7 / 8 } else { WIDTH / 2 };
@@ -209,7 +211,7 @@ impl Index {
     fn remove_in(&mut self, keys: &Keys, node: u32, key: &[u8], lived: u32) {
         let (at, next) = match &mut self.nodes[node as usize] {
             Node::Leaf(held) => {
-                if let Ok(at) = held.binary_search_by(|other| keys.name(*other).cmp(key)) {
+                if let Ok(at) = held.binary_search_by(keys.compare_with(key)) {
                     held.remove(at);
                 }
                 return;
@@ -282,6 +284,11 @@ impl Index {
         self.nodes.push(node);
         self.nodes.len() as u32 - 1
     }
+}
+
+/// The number of smaller keys in a leaf.
+fn place_in(held: &[KeyId], keys: &Keys, key: &[u8]) -> usize {
+    held.binary_search_by(keys.compare_with(key)).unwrap_or_else(|at| at)
 }
 
 fn live(keys: &Keys, held: &[KeyId]) -> u32 {

@@ -7,12 +7,12 @@ use super::{
     keys::KeyId,
     versions::{NONE, Version},
 };
-use crate::core::span::Span;
+use crate::core::{name::Name, span::Span};
 
 /// A key as it was at a revision.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Kv<'a> {
-    pub(crate) key: &'a [u8],
+    pub(crate) key: Name<'a>,
     pub(crate) value: &'a [u8],
     pub(crate) created: i64,
     pub(crate) modified: i64,
@@ -52,7 +52,7 @@ pub(crate) enum Page {
 
 impl Store {
     pub(crate) fn get(&self, key: &[u8], revision: i64) -> Option<Kv<'_>> {
-        let id = self.index.find(&self.keys, key)?;
+        let id = self.index.find(&self.keys, key).ok()?;
         self.kv_at(id, revision)
     }
 
@@ -73,7 +73,7 @@ impl Store {
             if let Some(kv) = self.kv_at(id, revision)
                 && show(kv).is_break()
             {
-                return Page::Next(bytes::Bytes::copy_from_slice(self.keys.name(id)));
+                return Page::Next(self.name(id));
             }
         }
         Page::Done
@@ -97,7 +97,7 @@ impl Store {
             .since(revision + 1)
             .map(|number| self.versions.get(number))
             .filter(first_change)
-            .filter(|version| span.contains(self.keys.name(version.key)))
+            .filter(|version| span.contains_name(self.keys.name(version.key)))
             .fold(now, |count, version| {
                 let was = version.older != NONE && !self.versions.get(version.older).is_delete();
                 count + i64::from(was) - i64::from(self.keys.is_live(version.key))
@@ -142,7 +142,7 @@ impl RevisionFilter {
 impl Order {
     pub(crate) fn compare(self, a: &Kv, b: &Kv) -> std::cmp::Ordering {
         match self {
-            Self::Key => a.key.cmp(b.key),
+            Self::Key => a.key.cmp(&b.key),
             Self::Version => a.version.cmp(&b.version),
             Self::Created => a.created.cmp(&b.created),
             Self::Modified => a.modified.cmp(&b.modified),

@@ -43,7 +43,7 @@ fn step() -> impl Strategy<Value = Step> {
 }
 
 fn key(number: u8) -> Vec<u8> {
-    format!("key/{number:02}").into_bytes()
+    format!("key/with/a/prefix/{number:02}{}", "/x".repeat(usize::from(number % 3 * 7))).into_bytes()
 }
 
 fn span(from: u8, width: u8) -> Span {
@@ -91,14 +91,14 @@ fn read(store: &Store, span: &Span, revision: i64) -> Vec<(Vec<u8>, Vec<u8>, i64
 }
 
 fn reload(store: &Store) -> Store {
-    let mut keys = Vec::new();
+    let mut loader = super::Loader::new(store.revision(), store.compacted());
     let scope = super::DumpScope { from_revision: i64::MIN, to_revision: store.revision(), whole_bytes: 100 };
     let end = store.dump(&super::DumpCursor::default(), scope, |dump| {
-        keys.push(dump);
+        assert!(loader.add(dump));
         ControlFlow::Continue(())
     });
     assert_eq!(end, None);
-    Store::load(store.revision(), store.compacted(), keys.into_iter(), |_, _| {})
+    loader.finish(|_, _| {})
 }
 
 /// By way of every version in the order in which they were written.
@@ -244,4 +244,45 @@ fn a_large_tree_that_shrinks_and_grows_finds_each_key() {
         assert!(store.sweep(usize::MAX));
         assert_eq!(store.count(&all, store.revision()), i64::from(count.div_ceil(kept_every)));
     }
+}
+
+/// Cilium's addresses, of several lengths and in no order.
+#[test]
+fn many_keys_keep_what_they_share_once_and_only_while_they_exist() {
+    let (mut store, count) = (Store::new(), 5_000u32);
+    let name = |number: u32| format!("cilium/state/ip/v1/default/10.0.{}.{}", number / 256, number % 256).into_bytes();
+    let mut names: Vec<Vec<u8>> = (0..count).map(|number| name(number * 7_919 % count)).collect();
+    for name in &names {
+        store.put(name, b"v", 0, 0);
+        store.commit();
+    }
+    names.sort();
+    let all = Span::new(Bytes::from_static(b"c"), Bytes::from_static(&[0]));
+    for mut store in [reload(&store), restore_version(&store), store] {
+        assert_eq!(Vec::from_iter(read(&store, &all, store.revision()).into_iter().map(|(key, ..)| key)), names);
+        let whole = store.names(&all).filter(|id| store.keys.name(*id).rest.len() > 16).count();
+        assert!(whole < 100 && store.keys.prefix_count() < 8, "{whole} share nothing");
+        store.delete(&all, 0);
+        store.commit();
+        store.put(b"last", b"", 0, 0);
+        store.commit();
+        store.compact(store.revision()).unwrap();
+        assert!(store.sweep(usize::MAX));
+        assert_eq!(store.keys.prefix_count(), 0);
+    }
+}
+
+/// A restore may raise the revision by more than 32 bits.
+#[test]
+fn changes_keep_their_order_through_a_reload_however_far_apart() {
+    let mut store = Store::new();
+    for round in [2, 1, 0] {
+        for sub in 0..3 {
+            store.put(&key(round * 3 + 2 - sub), b"v", 0, sub.into());
+        }
+        store.commit();
+        assert!(store.bump(1 << 33, false));
+    }
+    let keys = |store: &Store| Vec::from_iter(store.changes(1).map(|(kv, _)| kv.key.to_vec()));
+    assert_eq!(keys(&reload(&store)), keys(&store));
 }

@@ -1,6 +1,6 @@
 //! All versions that a read or a watch may still need, and the log of changes in the order of writes.
 
-use std::collections::VecDeque;
+use std::{cmp::Reverse, collections::VecDeque};
 
 use super::{
     arena::Arena,
@@ -160,9 +160,15 @@ impl Versions {
     }
 
     /// Sorts the log after an import, which adds versions in key order.
-    pub(crate) fn sort_log(&mut self) {
-        let rows = &self.rows;
-        self.log.make_contiguous().sort_by_cached_key(|number| (rows.get(*number).revision, rows.get(*number).sub));
+    pub(crate) fn sort_log(&mut self, last_revision: i64) {
+        let (rows, log) = (&self.rows, self.log.make_contiguous());
+        // The first pass needs a third of the memory that revision and position would take.
+        let age =
+            |number: &u32| last_revision.saturating_sub(rows.get(*number).revision).clamp(0, u32::MAX.into()) as u32;
+        log.sort_by_cached_key(|number| Reverse(age(number)));
+        for equals in log.chunk_by_mut(|a, b| age(a) == age(b)) {
+            equals.sort_by_key(|number| (rows.get(*number).revision, rows.get(*number).sub));
+        }
     }
 
     /// Accounted bytes of a version with a value of this length.

@@ -1,5 +1,7 @@
 //! Writes keys. All changes of a transaction have the same revision, and a position within it.
 
+use bytes::Bytes;
+
 use super::{
     Store,
     keys::KeyId,
@@ -23,8 +25,8 @@ impl Store {
         let revision = self.revision + 1;
         let known = self.index.find(&self.keys, key);
         let (id, older) = match known {
-            Some(id) => (id, self.keys.newest(id)),
-            None => (self.keys.insert(key, NONE, false), NONE),
+            Ok(id) => (id, self.keys.newest(id)),
+            Err(relative) => (self.keys.insert(key, relative), NONE),
         };
         let before = self.versions.details(older);
         let (created, version) = before.map_or((revision, 1), |before| (before.created, before.version + 1));
@@ -32,12 +34,12 @@ impl Store {
             self.versions.insert(&NewVersion { revision, sub, key: id, created, version, lease, value, older }, true);
         self.keys.set_newest(id, number, true);
         match known {
-            None => {
-                self.index.insert(&self.keys, id);
-                self.size += self.keys.cost(key);
+            Err(_) => {
+                self.index.insert(&self.keys, id, key);
+                self.size += self.keys.cost(key.len());
             }
-            Some(_) if before.is_none() => self.index.recount(&self.keys, id, true),
-            Some(_) => {}
+            Ok(_) if before.is_none() => self.index.recount(key, true),
+            Ok(_) => {}
         }
         self.size += self.versions.cost(value.len());
         Change { key: id, lease_before: before.map_or(0, |before| before.lease), lease_after: lease }
@@ -49,7 +51,7 @@ impl Store {
             Some(key) => self.index.find(&self.keys, key).into_iter().filter(|id| self.keys.is_live(*id)).collect(),
             None => self.names(span).filter(|id| self.keys.is_live(*id)).collect(),
         };
-        let revision = self.revision + 1;
+        let (revision, mut buffer) = (self.revision + 1, Vec::new());
         gone.into_iter()
             .map(|id| {
                 let older = self.keys.newest(id);
@@ -59,7 +61,7 @@ impl Store {
                 let number = self.versions.insert(&new_version, true);
                 sub += 1;
                 self.keys.set_newest(id, number, false);
-                self.index.recount(&self.keys, id, false);
+                self.index.recount(self.keys.name(id).joined_in(&mut buffer), false);
                 self.size += self.versions.cost(0);
                 Change { key: id, lease_before, lease_after: 0 }
             })
@@ -71,7 +73,7 @@ impl Store {
         self.revision += 1;
     }
 
-    pub(crate) fn name(&self, id: KeyId) -> &[u8] {
-        self.keys.name(id)
+    pub(crate) fn name(&self, id: KeyId) -> Bytes {
+        self.keys.name(id).to_vec().into()
     }
 }

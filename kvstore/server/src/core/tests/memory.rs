@@ -83,7 +83,7 @@ impl Filled {
         let mut names = Vec::new();
         let all = Span::new(text("/"), text("0"));
         self.state.store.each(&all, self.state.store.revision(), |kv| {
-            names.push(Bytes::copy_from_slice(kv.key));
+            names.push(Bytes::from(kv.key.to_vec()));
             ControlFlow::Continue(())
         });
         for (number, key) in names.into_iter().enumerate() {

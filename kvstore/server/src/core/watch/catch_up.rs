@@ -76,7 +76,7 @@ impl Hub {
                 break;
             }
             (seen, told) = (seen + 1, kv.modified);
-            if spec.wants(&kv) && spec.span.contains(kv.key) {
+            if spec.wants(&kv) && spec.span.contains_name(kv.key) {
                 pending.add(&kv, before.as_ref().filter(|_| spec.before));
             }
         }

@@ -1,6 +1,8 @@
 //! An inner node of the index. A search in it compares numbers, which lie side by side: in a large store, each name that it had to look
 //! up would cost two misses of the processor's cache.
 
+use crate::core::name::{Name, common_len};
+
 #[derive(Debug, Default)]
 pub(super) struct Inner {
     children: Vec<Child>,
@@ -66,12 +68,9 @@ impl Inner {
 }
 
 /// The shortest beginning of the upper key that is greater than the lower one.
-pub(super) fn separator(lower: &[u8], upper: &[u8]) -> Box<[u8]> {
-    upper[..=common_len(lower, upper)].into()
-}
-
-fn common_len(a: &[u8], b: &[u8]) -> usize {
-    a.iter().zip(b).take_while(|(a, b)| a == b).count()
+pub(super) fn separator(lower: Name, upper: Name) -> Box<[u8]> {
+    let upper = upper.joined();
+    upper[..=lower.common_len(&upper)].into()
 }
 
 /// The first bytes, filled up with zeros. Heads that differ are in the order of their keys.
