@@ -262,6 +262,7 @@ fn an_only_server_comes_back_on_another_machine() {
         .stage("a later host", a_host_that_joined_after_the_backup_keeps_its_pods)
         .stage("no snapshot", the_store_begins_empty)
         .stage("a second recovery", two_recovered_stores_say_so)
+        .stage("back to a former store", a_host_can_return_to_a_store_that_it_has_left)
         .run();
 }
 
@@ -340,4 +341,16 @@ fn two_recovered_stores_say_so(hosts: &Hosts) -> Result<()> {
     [a1, b1]
         .iter()
         .try_for_each(|host| says(host, "causeway status || true", |status| status.contains("a second store")))
+}
+
+/// Regression: its list of members named that store as one to keep away from.
+fn a_host_can_return_to_a_store_that_it_has_left(hosts: &Hosts) -> Result<()> {
+    let a4 = hosts.host("a4")?;
+    for (server, address) in [("a1", "192.168.50.31"), ("b1", "192.168.50.35")] {
+        says(hosts.host(server)?, &format!("causeway kvstore set --key causeway/server --value {server}"), |_| true)?;
+        // With two stores, no agent is healthy.
+        a4.run(&format!("causeway join {address} $(cat /mnt/token) --wait 1s || true"))?;
+        says(a4, "causeway kvstore get causeway/server", |value| value.contains(server))?;
+    }
+    Ok(())
 }
