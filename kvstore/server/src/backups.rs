@@ -21,6 +21,8 @@ use crate::{
 
 /// Parts of a snapshot that may wait to be written to the file.
 const PARTS: usize = 64;
+/// Until the first snapshot of a directory, and until the next attempt after a failure.
+const SOON: Duration = Duration::from_secs(60);
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".db";
 /// Name that earlier releases gave to an unfinished snapshot.
@@ -50,20 +52,30 @@ pub(crate) struct Schedule {
 // === impl Schedule ===
 
 impl Schedule {
+    /// A directory that cannot be used is among the errors of the member's status: it must not keep the store from serving.
+    ///
     /// # Errors
-    /// When the directory cannot be made, or the system has no more threads.
+    /// When the system has no more threads.
     pub(crate) fn start(backups: Backups, handle: Handle, has_failed: IntGauge) -> std::io::Result<Self> {
         let Backups { dir, every } = backups;
-        dir.prepare()?;
+        let (path, noted) = (dir.path.clone(), handle.clone());
+        let report = move |error: Option<&std::io::Error>| {
+            has_failed.set(error.is_some().into());
+            noted.note_backup(error.map(|error| format!("{}: {error}", path.display())));
+            error.inspect(|error| tracing::error!(%error, dir = %path.display(), "no snapshot can be saved"));
+        };
+        report(dir.prepare().err().as_ref());
+        // A store that restarts more often than that must make its backups too.
+        let mut pause = dir.age_of_newest().map_or(every.min(SOON), |age| every.saturating_sub(age));
         let (stop, stopped) = mpsc::channel();
         let thread = std::thread::Builder::new().name("store-backups".to_owned()).spawn(move || {
-            while stopped.recv_timeout(every) == Err(RecvTimeoutError::Timeout) {
-                let taken = dir.take(&handle);
-                has_failed.set(taken.is_err().into());
-                match taken {
-                    Ok(path) => tracing::info!(path = %path.display(), "a snapshot was saved"),
-                    // The next attempt may succeed. Old snapshots are removed only after a new one was saved.
-                    Err(error) => tracing::error!(%error, dir = %dir.path.display(), "no snapshot could be saved"),
+            while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                // Old snapshots are removed only after a new one was saved.
+                let taken = dir.create().and_then(|()| dir.take(&handle));
+                report(taken.as_ref().err());
+                pause = if taken.is_ok() { every } else { every.min(SOON) };
+                if let Ok(path) = taken {
+                    tracing::info!(path = %path.display(), "a snapshot was saved");
                 }
             }
         })?;
@@ -89,12 +101,7 @@ impl BackupDir {
     /// # Errors
     /// When the directory cannot be made or changed.
     pub fn prepare(&self) -> std::io::Result<()> {
-        if let Some(above) = self.path.parent() {
-            fs::create_dir_all(above)?;
-        }
-        if !self.path.is_dir() {
-            fs::DirBuilder::new().mode(0o700).create(&self.path)?;
-        }
+        self.create()?;
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let name = entry.file_name();
@@ -112,6 +119,19 @@ impl BackupDir {
             }
         }
         Ok(())
+    }
+
+    fn create(&self) -> std::io::Result<()> {
+        if let Some(above) = self.path.parent() {
+            fs::create_dir_all(above)?;
+        }
+        if self.path.is_dir() { Ok(()) } else { fs::DirBuilder::new().mode(0o700).create(&self.path) }
+    }
+
+    /// Those from a clock that was ahead do not count.
+    fn age_of_newest(&self) -> Option<Duration> {
+        let age = |path: PathBuf| path.metadata().ok()?.modified().ok()?.elapsed().ok();
+        saved(&self.path).ok()?.into_iter().filter_map(age).min()
     }
 
     /// A file for the next snapshot.

@@ -65,8 +65,6 @@ pub enum StartError {
     PeerClient(#[source] std::io::Error),
     #[error("cannot listen for other members on {url}: {rule}; see --listen-peer-urls")]
     PeerUrl { url: String, rule: String },
-    #[error("snapshots cannot be saved in {}", dir.display())]
-    Backups { dir: PathBuf, source: std::io::Error },
     #[error("cannot start a thread")]
     Thread(#[source] std::io::Error),
     #[error("the store ended while it started")]
@@ -132,7 +130,11 @@ impl Server {
         let setup =
             Setup { wal, limits, options, force_new_cluster: is_forced.then_some(&check), seed: rand::random() };
         new_member::check(&config)?;
-        let fresh = || new_member::new_member(&config, &dialer);
+        let mut is_new = false;
+        let fresh = || {
+            is_new = true;
+            new_member::new_member(&config, &dialer)
+        };
         let mut recovered = recover(Instant::now(), (Arc::new(RealFiles), &config.data_dir), setup, fresh)?;
         if is_forced {
             forced::note_done(&config.data_dir).map_err(|error| RecoverError::Disk(Box::new(error)))?;
@@ -148,6 +150,7 @@ impl Server {
             cluster_token::check(&config, state.cluster, &state.former_clusters)?;
         }
         let peer_listeners = peers::listen(&config, peer_tls.as_ref(), state.members.is_alone())?;
+        let may_be_emptied_founder = is_new && !state.members.has_list() && !peer_listeners.is_empty();
         let tls = given.or(tls::self_signed(&config, &metrics)?);
         let bind = |urls: &[String]| -> Result<Vec<_>, _> {
             urls.iter().map(|url| Listener::bind(url, tls.as_ref())).collect()
@@ -211,12 +214,15 @@ impl Server {
             urls,
             shared,
         };
+        if may_be_emptied_founder {
+            // Members that it has had call ten times in an election timeout. They must stop it before it acknowledges a write.
+            std::thread::sleep(election / 4);
+        }
         server.wait_for_leader()?;
         server.workers.start(config.workers.max(1), &client, listeners).map_err(StartError::Thread)?;
         if let Some(backups) = config.backups {
-            let dir = backups.dir.path.clone();
             let begun = Schedule::start(backups, server.handle.clone(), server.shared.metrics.backup_failed.clone());
-            server.backups = Some(begun.map_err(|source| StartError::Backups { dir, source })?);
+            server.backups = Some(begun.map_err(StartError::Thread)?);
         }
         Ok(server)
     }
@@ -264,7 +270,7 @@ impl Server {
 
     fn wait_for_leader(&mut self) -> Result<(), StartError> {
         let began = Instant::now();
-        while !self.handle.has_started() {
+        while !self.handle.has_started() || self.has_ended() {
             if self.has_ended() {
                 return Err(self.end().err().map_or(StartError::NoLeader, StartError::Stopped));
             }

@@ -146,7 +146,8 @@ impl Network {
     /// Connects to a member at the first of its URLs that works.
     async fn connect(&self, to: u64, purpose: Purpose) -> io::Result<frames::Connection> {
         let Identity { cluster_id: cluster, member_id: from } = self.options.identity;
-        let hello = Hello { cluster, from, to, peer_urls: self.options.peer_urls.clone(), ..Hello::new(purpose) };
+        let (peer_urls, has_leader) = (self.options.peer_urls.clone(), self.handle.leader() != 0);
+        let hello = Hello { cluster, from, to, peer_urls, has_leader, ..Hello::new(purpose) };
         let urls = self.addresses.lock().get(&to).cloned().unwrap_or_default();
         let mut failed = io::Error::other("its peer URLs are not known");
         for url in urls {

@@ -57,6 +57,12 @@ pub(crate) enum Halt {
          it, add this one as a new member there and empty its data directory"
     )]
     RecoveredAgain { url: String, cluster: u64 },
+    #[error(
+        "this store has the peer URL of member {member:x} of cluster {cluster:x}, which works, but not its data. To join that cluster, \
+         remove that member, add this one as a new one, and empty its data directory. To go on from this data instead, stop the \
+         other members for good, and start this one with --force-new-cluster"
+    )]
+    InPlaceOfMember { member: u64, cluster: u64 },
 }
 
 impl Halt {
@@ -71,6 +77,7 @@ impl Halt {
                 | Self::OtherHistory { .. }
                 | Self::Replaced { .. }
                 | Self::RecoveredAgain { .. }
+                | Self::InPlaceOfMember { .. }
         )
     }
 }

@@ -1,6 +1,6 @@
-//! What is wrong although this member serves: it does not hear a member that the others hear, or a second store works.
+//! What is wrong although this member serves: it does not hear a member that the others hear, a second store works, or its backups fail.
 //!
-//! Both are among the errors of its status. A member that nobody hears is not, since etcd's clients take any error for a fault of the
+//! These are among the errors of its status. A member that nobody hears is not, since etcd's clients take any error for a fault of the
 //! member that reports it.
 
 use std::{collections::BTreeMap, time::Instant};
@@ -26,6 +26,8 @@ pub(super) struct Warnings {
     unheard: Vec<u64>,
     /// By a member's URL or name, with the tick at which each was last heard of.
     second_stores: BTreeMap<String, (SecondStore, u64)>,
+    /// Why the last scheduled snapshot was not saved.
+    backup_failure: Option<String>,
 }
 
 impl Warnings {
@@ -47,6 +49,18 @@ impl Core {
         self.warnings.second_stores.insert(url.to_owned(), (second, self.ticks));
     }
 
+    /// A cluster with a leader has a member at this one's address. An emptied founder would go on beside it as a store of its own.
+    pub(crate) fn handle_call_as_member(&mut self, member: u64, cluster: u64) {
+        let is_stranger = cluster != self.state.cluster && !self.state.former_clusters.contains(&cluster);
+        if is_stranger && self.has_always_been_alone() {
+            self.stopped.get_or_insert(Halt::InPlaceOfMember { member, cluster });
+        }
+    }
+
+    pub(crate) fn note_backup(&mut self, failure: Option<String>) {
+        self.warnings.backup_failure = failure;
+    }
+
     pub(super) fn update_warnings(&mut self, now: Instant) {
         self.warnings.second_stores.retain(|_, (_, heard)| self.ticks <= *heard + FORGET_AFTER);
         let is_unheard = |id: &u64| !self.is_active(now, *id) && self.is_heard_by_another(now, *id);
@@ -66,7 +80,9 @@ impl Core {
         // One place for each store is enough.
         let stores: BTreeMap<_, _> =
             self.warnings.second_stores.iter().map(|(at, (store, _))| (store.cluster, at)).collect();
-        unheard
-            .chain(stores.into_iter().map(|(cluster, at)| format!("it has found a second store, {cluster:x}, at {at}")))
+        let stores =
+            stores.into_iter().map(|(cluster, at)| format!("it has found a second store, {cluster:x}, at {at}"));
+        let backup = self.warnings.backup_failure.iter().map(|why| format!("it cannot save its backups: {why}"));
+        unheard.chain(stores).chain(backup)
     }
 }

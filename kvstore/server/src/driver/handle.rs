@@ -160,6 +160,16 @@ impl Handle {
         self.shared_core.wake_driver(locked);
     }
 
+    pub(crate) fn called_as_member(&self, member: u64, cluster: u64) {
+        let mut locked = self.shared_core.lock();
+        locked.core.handle_call_as_member(member, cluster);
+        self.shared_core.wake_driver(locked);
+    }
+
+    pub(crate) fn note_backup(&self, failure: Option<String>) {
+        self.shared_core.lock().core.note_backup(failure);
+    }
+
     pub(crate) fn has_list(&self) -> bool {
         self.shared_core.lock().core.state().members.has_list()
     }

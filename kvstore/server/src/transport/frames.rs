@@ -48,6 +48,9 @@ pub(super) struct Hello {
     /// The clusters whose place the sender's has taken.
     #[prost(uint64, repeated, tag = "7")]
     pub(super) replaces: Vec<u64>,
+    /// Whether the sender's cluster works. False from 0.3.0.
+    #[prost(bool, tag = "8")]
+    pub(super) has_leader: bool,
 }
 
 #[derive(Clone, PartialEq, Message)]

@@ -72,6 +72,9 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     let mut connection = Connection::new(socket);
     let hello: Hello = connection.receive(GREETING_BYTES, PATIENCE).await?;
     let mut purpose = check(network, &hello, name.as_deref());
+    if hello.has_leader && is_allowed(network, name.as_deref()) {
+        network.handle.called_as_member(hello.to, hello.cluster);
+    }
     let name = name.unwrap_or_default();
     if purpose.as_ref().is_ok_and(|purpose| *purpose != Purpose::Members) {
         purpose = identify(network, hello.from, &name).await.and(purpose);
@@ -115,9 +118,14 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     Ok((connection, purpose.map_err(io::Error::other)?, Sender { id: hello.from, name }))
 }
 
+fn is_allowed(network: &Network, name: Option<&str>) -> bool {
+    let allowed = &network.options.allowed_names;
+    allowed.is_empty() || allowed.iter().any(|allowed| Some(allowed.as_str()) == name)
+}
+
 fn check(network: &Network, hello: &Hello, name: Option<&str>) -> Result<Purpose, String> {
-    let (own, allowed) = (network.options.identity, &network.options.allowed_names);
-    if !allowed.is_empty() && !allowed.iter().any(|allowed| Some(allowed.as_str()) == name) {
+    let own = network.options.identity;
+    if !is_allowed(network, name) {
         return Err(format!("the common name {:?} is not in --peer-cert-allowed-cn", name.unwrap_or_default()));
     }
     let purpose = Purpose::try_from(hello.purpose).ok().filter(|_| hello.protocol == PROTOCOL);

@@ -1,7 +1,10 @@
 //! Disks that are lost or put back, and the ways on from there.
 
-use etcd_client::{GetOptions, MemberListResponse, StatusResponse};
+use std::time::Duration;
+
+use etcd_client::{GetOptions, MemberAddOptions, MemberListResponse, StatusResponse};
 use kvstore_server::snapshot::{self, Restore};
+use kvstore_server::{BackupDir, Backups};
 
 use super::{
     cluster::{Cluster, eventually},
@@ -195,10 +198,25 @@ async fn the_others_stop_for_a_member_that_is_restored_and_tell_of_a_stranger() 
     let file = folder.path().join("snapshot");
     std::fs::write(&file, saved).unwrap();
 
+    // Regression: a founder with an emptied disk went on alone, and acknowledged writes.
     cluster.kill(0);
     cluster.empty_disk(0);
     cluster.configs[0].replication.initial_cluster.truncate(1);
+    let mut other = cluster.client(1).await;
+    eventually("the others have a leader", async || other.put("other", "", None).await.ok()).await;
+    let said = match cluster.start(0) {
+        Ok(()) => cluster.ended(0).await,
+        Err(refusal) => chain(&refusal),
+    };
+    assert!(said.contains("which works, but not its data"), "{said}");
+
+    // A store with members of its own is another one.
+    (0..3).for_each(|at| cluster.kill(at));
+    cluster.empty_disk(0);
     cluster.start(0).unwrap();
+    let learner = MemberAddOptions::new().with_is_learner();
+    cluster.client(0).await.member_add(["http://127.0.0.1:1"], Some(learner)).await.unwrap();
+    [1, 2].into_iter().for_each(|at| cluster.start(at).unwrap());
     let mut other = cluster.client(1).await;
     let tells = |status: StatusResponse| status.errors().iter().any(|error| error.contains("a second store"));
     eventually("it tells of the stranger", async || tells(other.status().await.ok()?).then_some(())).await;
@@ -232,4 +250,30 @@ async fn members_whose_files_are_deleted_say_so_and_refuse_writes_without_a_majo
         assert_eq!(value(&mut client, "k").await.unwrap(), "1");
         assert!(client.snapshot().await.unwrap().message().await.unwrap().is_some());
     }
+}
+
+/// Regression: a directory that could not be made kept the store from starting, and later failures were only in the log.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_store_whose_backups_fail_serves_and_says_so() {
+    let folder = tempfile::tempdir().unwrap();
+    let dir = BackupDir { path: folder.path().join("backups"), keep: 2 };
+    std::fs::write(&dir.path, "no directory").unwrap();
+    let backups = Backups { dir: dir.clone(), every: Duration::from_millis(100) };
+    let mut cluster = Cluster::found(1, |_, config| config.backups = Some(backups.clone()));
+    let mut client = cluster.client(0).await;
+    assert!(client.status().await.unwrap().errors()[0].starts_with("it cannot save its backups"));
+    std::fs::remove_file(&dir.path).unwrap();
+    eventually("one is saved", async || client.status().await.ok()?.errors().is_empty().then_some(())).await;
+
+    // Regression: each start began the interval anew.
+    cluster.kill(0);
+    let saved = || Vec::from_iter(dir.path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+    let (hour, before) = (Duration::from_secs(3600), saved());
+    for path in &before {
+        std::fs::File::open(path).unwrap().set_modified(std::time::SystemTime::now() - hour).unwrap();
+    }
+    cluster.configs[0].backups = Some(Backups { every: hour, ..backups });
+    cluster.start(0).unwrap();
+    eventually("one that is due is saved", async || saved().iter().any(|path| !before.contains(path)).then_some(()))
+        .await;
 }
