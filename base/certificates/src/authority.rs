@@ -4,7 +4,7 @@
 mod keys;
 mod rotation;
 
-use std::time::{Duration, SystemTime};
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use rcgen::{
     BasicConstraints, CertificateParams, CertificateSigningRequestParams, DnType, ExtendedKeyUsagePurpose, IsCa,
@@ -18,6 +18,8 @@ pub const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Certificates are valid from an hour before their creation, because the clocks of hosts differ.
 pub(crate) const SKEW: Duration = Duration::from_secs(3600);
+/// Authorities are valid from 2026 on. One that a wrong clock had dated ahead could not be replaced, since tokens have its hash.
+const AUTHORITIES_BEGIN: Duration = Duration::from_secs(1_767_225_600);
 
 /// An error in creating or loading certificates.
 #[derive(Debug, thiserror::Error)]
@@ -211,6 +213,7 @@ fn authority_params(name: &str, validity: Duration) -> CertificateParams {
     params.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
     params.key_usages = vec![KeyUsagePurpose::KeyCertSign, KeyUsagePurpose::CrlSign];
     date(&mut params, validity);
+    params.not_before = params.not_before.min((UNIX_EPOCH + AUTHORITIES_BEGIN).into());
     params
 }
 

@@ -65,7 +65,7 @@ fn renew(pki: &Path, now: SystemTime) -> Result<()> {
             tracing::info!(name, "renewed a certificate of this server's member");
         }
     }
-    Ok(())
+    renew_early(&layout, now)
 }
 
 #[cfg(test)]
@@ -81,14 +81,12 @@ mod tests {
         let layout = Layout { config: folder.path().to_owned(), ..Layout::default() };
         files::folder(&layout.pki()).unwrap();
         let (authority, pair) = Authority::create("alpha").unwrap();
-        let today = Details::first(&pair.certificate).unwrap().not_before;
-        // Certificates count in seconds.
-        std::thread::sleep(Duration::from_secs(1));
+        let today = runtime::wall() - Duration::from_secs(2 * 86_400);
         let store = authority.issue("store", &["192.0.2.1".to_owned()], certificates::Purpose::Server).unwrap();
         let mut writer = Writer::new(&layout);
         writer.replace_pair("ca", &pair).unwrap();
         writer.replace_pair("store", &store).unwrap();
-        for (now, is_renewed) in [(runtime::wall(), false), (today - EVERY, false), (today, true)] {
+        for (now, is_renewed) in [(runtime::wall(), false), (SystemTime::UNIX_EPOCH, false), (today, true)] {
             renew_early(&layout, now).unwrap();
             assert_eq!(files::read(&layout.pair("store").0).unwrap().unwrap() != store.certificate, is_renewed);
         }
