@@ -115,12 +115,25 @@ impl Accounts {
         Ok(Some(Self { pki: pki.to_owned(), keeper: UserKeeper::open(root).await?, syncing: Mutex::default() }))
     }
 
-    /// Takes what other servers have changed, if the store answers soon. Without the store nobody can join anyway.
-    pub(crate) async fn take_shared_files(&self) {
-        drop(
-            tokio::time::timeout(2 * RETRY_DELAY, crate::servers::share(&self.pki, &mut self.keeper.store.clone()))
-                .await,
-        );
+    /// Takes what other servers have changed. After an error, this server's secrets may be those from before a renewal.
+    pub(crate) async fn take_shared_files(&self) -> Result<()> {
+        let attempt = async || {
+            let mut store = self.keeper.store.clone();
+            let shared = tokio::time::timeout(2 * RETRY_DELAY, crate::servers::share(&self.pki, &mut store)).await;
+            shared.context("the store does not answer")?
+        };
+        if !crate::servers::admits_servers(&self.pki) {
+            // Nobody else changes them, and later steps tell better what is wrong with the store.
+            return attempt().await.or(Ok(()));
+        }
+        // After a member's death, requests fail until the client has noticed it.
+        for pause in [RETRY_DELAY / 4, RETRY_DELAY] {
+            if attempt().await.is_ok() {
+                return Ok(());
+            }
+            tokio::time::sleep(pause).await;
+        }
+        attempt().await
     }
 
     /// Promotes the learners of further servers, stops second stores, and renews the certificates of this one's member. Never returns.

@@ -191,8 +191,13 @@ impl Server {
             return refuse(StatusCode::BAD_REQUEST, "the request cannot be read: do both hosts run the same version?");
         };
         // Another server may have renewed the secret, or revoked the host.
-        if let Some(accounts) = &self.accounts {
-            accounts.take_shared_files().await;
+        if let Some(accounts) = &self.accounts
+            && let Err(error) = accounts.take_shared_files().await
+        {
+            let error = format!("{error:#}");
+            tracing::warn!(%peer, error, "nobody can join");
+            let why = format!("it cannot tell whether the token has been renewed, so ask another server: {error}");
+            return refuse(StatusCode::SERVICE_UNAVAILABLE, &why);
         }
         let secret = match files::read(&if is_server { self.pki.join(servers::SECRET) } else { self.secret.clone() }) {
             Ok(text) => Secret::of_file(&text.unwrap_or_default()),
@@ -208,6 +213,10 @@ impl Server {
             return refuse(StatusCode::FORBIDDEN, "wrong token");
         }
         self.limiter.clear_failures(peer);
+        // A restored store brings the secret back, but not the members' authority.
+        if is_server && !servers::admits_servers(&self.pki) {
+            return refuse(StatusCode::CONFLICT, "it takes no servers yet: run `causeway token --server` there");
+        }
         if is_server {
             tracing::info!(%peer, node = request.node_name, "a host becomes a server");
             return match ServerKit::read(&self.pki) {

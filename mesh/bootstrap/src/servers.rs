@@ -239,7 +239,7 @@ fn has_peer_port(options: &str) -> bool {
     options.lines().any(|line| !line.starts_with('#') && line.contains("peer-transport-security"))
 }
 
-fn admits_servers(pki: &Path) -> bool {
+pub(crate) fn admits_servers(pki: &Path) -> bool {
     pki.join(MEMBERS_CA).with_extension("crt").exists()
 }
 

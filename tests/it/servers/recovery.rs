@@ -192,11 +192,27 @@ fn a_new_machine_takes_the_place_of_all_servers() {
         .step("a removed server's image", copies::the_image_of_a_removed_server_stops)
         .step("a restore on the image", copies::a_restore_on_an_early_image_stops_the_others)
         .step("a clone", copies::a_clone_leaves_its_original_alone)
+        .step("a stale token", a_server_that_cannot_take_a_new_token_admits_nobody)
         .stage("a copy, and the loss of all", all_servers_are_lost)
         .stage("wrong snapshots", wrong_snapshots_are_refused)
         .stage("a new machine", a_new_machine_recovers)
         .stage("former servers", former_servers_undo_nothing)
         .run();
+}
+
+/// Regression: it went on with the token from before the renewal, and handed out the keys of the authority for that.
+fn a_server_that_cannot_take_a_new_token_admits_nobody(hosts: &Hosts) -> Result<()> {
+    let (a1, a2, b1) = (hosts.host("a1")?, hosts.host("a2")?, hosts.host("b1")?);
+    // A mount point cannot be replaced.
+    let old = a1.run("causeway token --server; mount --bind /etc/causeway/pki/server-secret{,}")?;
+    let new = a2.run("causeway token --server --renew")?;
+    refuses(
+        b1,
+        &format!("causeway join --server 192.168.50.31 {old}"),
+        "cannot tell whether the token has been renewed",
+    )?;
+    a1.run("umount /etc/causeway/pki/server-secret")?;
+    says(a1, "causeway token --server", |own| own == new)
 }
 
 fn all_servers_are_lost(hosts: &Hosts) -> Result<()> {
@@ -258,12 +274,28 @@ fn an_only_server_comes_back_on_another_machine() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
+        .destructive_step("a copy from before servers", |hosts| {
+            a_copy_from_before_there_were_servers_undoes_no_revocation(hosts)
+        })
         .stage("an older copy", an_older_copy_undoes_no_revocation)
         .stage("a later host", a_host_that_joined_after_the_backup_keeps_its_pods)
         .stage("no snapshot", the_store_begins_empty)
         .stage("a second recovery", two_recovered_stores_say_so)
         .stage("back to a former store", a_host_can_return_to_a_store_that_it_has_left)
         .run();
+}
+
+/// Regression: the snapshot had the revocation under a key that the copy lacks.
+fn a_copy_from_before_there_were_servers_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
+    let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
+    a1.run(
+        "cd /mnt; tar -C / -cf etc.tar etc/causeway; causeway token --server
+         causeway token --revoke a4; causeway token --renew >token; causeway kvstore snapshot save store.snapshot",
+    )?;
+    a1.lose()?;
+    b1.run("cd /mnt; tar -C / -xf etc.tar; causeway recover --snapshot store.snapshot --address 192.168.50.35")?;
+    says(b1, "cat /etc/causeway/pki/hosts", |known| known.contains("a4 revoked"))?;
+    b1.run("causeway token | cmp - /mnt/token").map(drop)
 }
 
 /// Regression: the revoked host could write again, and the former token was valid. `join` waited for the lost host's keys.

@@ -92,7 +92,15 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     }
     let must_wait = recovery.replaces_working_store;
+    let was_retired = kvstore_server::is_retired(&recovery.data);
     recovery.carry_out()?;
+    if was_retired {
+        // They may have forgotten the address of a member that was removed.
+        tokio::task::block_in_place(|| bootstrap::restart(bootstrap::of_server(&layout)))?;
+        eprintln!(
+            "if this server's member had been removed, the other hosts find it only by the `causeway join` below"
+        );
+    }
     let started = super::up::set_up(&args.host, &options).await?;
     if must_wait {
         wait_for_former_members(&layout).await?;

@@ -5,13 +5,14 @@
 use std::{path::PathBuf, time::Duration};
 
 use anyhow::Result;
-use etcd_client::{Client, Member};
+use etcd_client::{Client, LockOptions, Member};
 use kvstore::EtcdConfig;
 
 use super::recovery::note_store;
 use super::{STORE_TIMEOUT, admits_servers, is_in_sync};
 
 const EVERY: Duration = Duration::from_secs(1);
+const LOCK: &str = "causeway-servers/v1/promotion";
 
 /// Which of the learners that have caught up get their votes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -33,7 +34,7 @@ pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Cl
             if !admits_servers(&pki) {
                 return Ok(());
             }
-            promote_learners(&mut store, Promotion::ToOddNumber, reach).await
+            promote_in_turn(&mut store, reach).await
         };
         if let Ok(Err(error)) = tokio::time::timeout(STORE_TIMEOUT, promoting).await {
             // Mostly another server was first.
@@ -41,6 +42,22 @@ pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Cl
         }
         tokio::time::sleep(EVERY).await;
     }
+}
+
+/// Two servers that each saw other learners ready would leave an even number of voters.
+async fn promote_in_turn(store: &mut Client, reach: impl Fn(&Member) -> EtcdConfig + Copy) -> Result<()> {
+    if promotable(store, Promotion::ToOddNumber, reach).await?.is_empty() {
+        return Ok(());
+    }
+    // It outlasts the caller's time limit.
+    let lease = store.lease_grant(STORE_TIMEOUT.as_secs().cast_signed(), None).await?.id();
+    let promoting = async {
+        store.lock(LOCK, Some(LockOptions::new().with_lease(lease))).await?;
+        promote_learners(store, Promotion::ToOddNumber, reach).await
+    };
+    let promoted = promoting.await;
+    store.lease_revoke(lease).await?;
+    promoted
 }
 
 /// Promotes learners that have caught up. `reach` says how to connect to one of them.
@@ -53,20 +70,31 @@ pub async fn promote_learners(
     promotion: Promotion,
     reach: impl Fn(&Member) -> EtcdConfig,
 ) -> Result<()> {
-    let list = store.member_list().await?;
-    let (learners, voters): (Vec<_>, Vec<_>) = list.members().iter().partition(|member| member.is_learner());
-    if promotion.count(voters.len(), learners.len()) == 0 {
-        return Ok(());
-    }
-    let mut ready = Vec::new();
-    for learner in learners.into_iter().filter(|learner| !learner.client_urls().is_empty()) {
-        ready.extend(is_in_sync(&reach(learner)).await.is_ok().then_some(learner));
-    }
-    for learner in &ready[..promotion.count(voters.len(), ready.len())] {
+    for learner in promotable(store, promotion, reach).await? {
         store.member_promote(learner.id()).await?;
         tracing::info!(member = learner.name(), "a member of the store has become a voter");
     }
     Ok(())
+}
+
+async fn promotable(
+    store: &mut Client,
+    promotion: Promotion,
+    reach: impl Fn(&Member) -> EtcdConfig,
+) -> Result<Vec<Member>> {
+    let list = store.member_list().await?;
+    let (learners, voters): (Vec<_>, Vec<_>) = list.members().iter().partition(|member| member.is_learner());
+    let mut ready = Vec::new();
+    if promotion.count(voters.len(), learners.len()) == 0 {
+        return Ok(ready);
+    }
+    for learner in learners.into_iter().filter(|learner| !learner.client_urls().is_empty()) {
+        if is_in_sync(&reach(learner)).await.is_ok() {
+            ready.push(learner.clone());
+        }
+    }
+    ready.truncate(promotion.count(voters.len(), ready.len()));
+    Ok(ready)
 }
 
 impl Promotion {

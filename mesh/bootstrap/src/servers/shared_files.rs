@@ -1,4 +1,4 @@
-//! Keeps the secrets and the list of hosts equal on all servers, through one key of the store.
+//! Keeps the secrets and the list of hosts equal on all servers, through the store.
 //!
 //! Each server remembers the version that it saw last, so it can tell its own changes from those of others. Versions are
 //! numbered, so a store that was restored from an old snapshot is corrected. A server that was itself put back from a copy counts on
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use anyhow::{Context, Result, anyhow, ensure};
-use etcd_client::{Client, Compare, CompareOp, Txn, TxnOp};
+use etcd_client::{Client, Compare, CompareOp, GetOptions, Txn, TxnOp};
 use ring::aead::{Aad, CHACHA20_POLY1305, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +25,9 @@ const JOIN_SECRET: &str = "join-secret";
 const SEEN: &str = "shared.json";
 /// Hosts may read nothing here.
 const KEY: &str = "causeway-servers/v1/files";
+/// The same, sealed with the key of the cluster's authority: a copy of `/etc/causeway` may be older than that of the members.
+/// Release 0.3.0 knows only the first.
+const COPY: &str = "causeway-servers/v1/files-copy";
 
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 struct Version {
@@ -35,6 +38,12 @@ struct Version {
     /// When each file was last changed, in milliseconds since 1970.
     #[serde(default)]
     changed: BTreeMap<String, u64>,
+}
+
+/// For [`KEY`] and for [`COPY`].
+struct SealingKeys {
+    original: LessSafeKey,
+    copy: LessSafeKey,
 }
 
 /// Where and when a version is made.
@@ -51,19 +60,24 @@ struct Occasion {
 ///
 /// When the store does not answer, or another server was faster. The next call goes on.
 pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
-    let Some(key) = sealing_key(pki)? else { return Ok(()) };
+    let Some(keys) = SealingKeys::read(pki)? else { return Ok(()) };
     let (seen, local) = hosts::locked(pki, || read(pki))?;
-    let found = store.get(KEY, None).await.context("read what the servers share")?;
-    let stored = found.kvs().first().and_then(|kv| open(&key, kv.value())).unwrap_or_default();
+    let found = store.get(KEY, Some(GetOptions::new().with_prefix())).await.context("read what the servers share")?;
+    let find = |name: &str| found.kvs().iter().find(|kv| kv.key() == name.as_bytes());
+    let original = find(KEY).and_then(|kv| open(&keys.original, kv.value()));
+    let copy = find(COPY).and_then(|kv| open(&keys.copy, kv.value()));
+    let stored = original.as_ref().or(copy.as_ref()).cloned().unwrap_or_default();
     let occasion = Occasion {
         store: found.header().context("the answer has no header")?.cluster_id(),
         millis: runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis().try_into()?,
     };
     let next = merge(&seen, &local, &stored, occasion)?;
-    if next != stored {
-        let revision = found.kvs().first().map_or(0, etcd_client::KeyValue::mod_revision);
+    if [original, copy].iter().any(|version| version.as_ref() != Some(&next)) {
+        let revision = find(KEY).map_or(0, etcd_client::KeyValue::mod_revision);
         let put = Txn::new().when([Compare::mod_revision(KEY, CompareOp::Equal, revision)]);
-        let done = store.txn(put.and_then([TxnOp::put(KEY, seal(&key, &next)?, None)])).await?;
+        let both =
+            [TxnOp::put(KEY, seal(&keys.original, &next)?, None), TxnOp::put(COPY, seal(&keys.copy, &next)?, None)];
+        let done = store.txn(put.and_then(both)).await?;
         ensure!(done.succeeded(), "another server has just changed what they share");
     }
     hosts::locked(pki, || {
@@ -76,17 +90,6 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
         }
         files::write(&pki.join(SEEN), &serde_json::to_string(&next)?, files::PRIVATE)
     })
-}
-
-/// `None` where no host joins, and for an only server with an etcd of the cluster's owner.
-fn sealing_key(pki: &Path) -> Result<Option<LessSafeKey>> {
-    let admits_hosts = pki.join(JOIN_SECRET).exists() && !crate::own_etcd::is_used(pki);
-    let of_members = files::read(&pki.join(super::MEMBERS_CA).with_extension("key"))?;
-    let secret = if of_members.is_none() && admits_hosts { files::read(&pki.join("ca.key"))? } else { of_members };
-    let Some(secret) = secret else { return Ok(None) };
-    let digest = ring::digest::digest(&ring::digest::SHA256, secret.as_bytes());
-    let key = UnboundKey::new(&CHACHA20_POLY1305, digest.as_ref()).map_err(|_| anyhow!("no key"))?;
-    Ok(Some(LessSafeKey::new(key)))
 }
 
 fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
@@ -144,6 +147,23 @@ fn open(key: &LessSafeKey, value: &[u8]) -> Option<Version> {
     let mut sealed = sealed.to_vec();
     serde_json::from_slice(key.open_in_place(Nonce::assume_unique_for_key(*nonce), Aad::empty(), &mut sealed).ok()?)
         .ok()
+}
+
+// === impl SealingKeys ===
+
+impl SealingKeys {
+    /// `None` where no host joins, and for an only server with an etcd of the cluster's owner.
+    fn read(pki: &Path) -> Result<Option<Self>> {
+        let admits_hosts = pki.join(JOIN_SECRET).exists() && !crate::own_etcd::is_used(pki);
+        let of_members = files::read(&pki.join(super::MEMBERS_CA).with_extension("key"))?;
+        let of_cluster = files::read(&pki.join("ca.key"))?.filter(|_| admits_hosts || of_members.is_some());
+        let Some(of_cluster) = of_cluster else { return Ok(None) };
+        let derive = |secret: &str| {
+            let digest = ring::digest::digest(&ring::digest::SHA256, secret.as_bytes());
+            UnboundKey::new(&CHACHA20_POLY1305, digest.as_ref()).map(LessSafeKey::new).map_err(|_| anyhow!("no key"))
+        };
+        Ok(Some(Self { original: derive(of_members.as_ref().unwrap_or(&of_cluster))?, copy: derive(&of_cluster)? }))
+    }
 }
 
 // === impl Version ===
