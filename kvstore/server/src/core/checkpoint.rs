@@ -31,8 +31,9 @@ const WITHOUT_USERS: u32 = 1;
 /// A frame is complete when it reaches either limit: about a millisecond of work.
 const FRAME_BYTES: usize = 256 << 10;
 const FRAME_KEYS: usize = 1_000;
-/// A key with more history is spread over frames. 0.3.0 cannot read that, so it is as much as a member can afford to copy at once.
-const WHOLE_KEY_BYTES: usize = 64 << 20;
+/// A key with more history is spread over frames. 0.3.0 cannot read that, so it is as much as a member can afford to copy at once:
+/// writes wait meanwhile, and sender and receiver of a snapshot each need that memory again.
+const WHOLE_KEY_BYTES: usize = 8 << 20;
 
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Head {
