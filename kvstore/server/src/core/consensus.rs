@@ -34,9 +34,10 @@ pub(crate) struct Consensus {
     node: RawNode<RaftLog>,
     /// Number of the last `Ready` taken from raft.
     taken: u64,
-    /// The next write. It is due once `must_sync` is set; a commit index alone waits for the next one that is.
+    /// The next write. It is due once `must_sync` is set; a commit index alone waits for the next one that is, or for two ticks.
     unwritten: LogWrite,
     must_sync: bool,
+    has_commit_waited: bool,
     writing: Option<Writing>,
     written_term: u64,
     /// Messages that wait for the write of the `Ready` with their number.
@@ -112,6 +113,7 @@ impl Consensus {
             taken: 0,
             unwritten: LogWrite::default(),
             must_sync: false,
+            has_commit_waited: false,
             writing: None,
             held: VecDeque::new(),
             outgoing: Vec::new(),
@@ -198,6 +200,14 @@ impl Consensus {
         self.must_sync |= self.unwritten.hard_state.is_some();
     }
 
+    /// After a crash, only a member that knows a write to be committed can tell that a majority has forgotten it.
+    fn sync_idle_commit(&mut self) {
+        let is_waiting = self.unwritten.hard_state.is_some() && self.writing.is_none();
+        if is_waiting && !self.node.raft.prs().is_singleton() {
+            self.must_sync |= std::mem::replace(&mut self.has_commit_waited, true);
+        }
+    }
+
     /// The read index, if it is available at once: the only voter knows everything that is committed.
     pub(crate) fn read_now(&self) -> Option<u64> {
         (self.node.raft.prs().is_singleton() && self.can_read()).then(|| self.committed())
@@ -254,6 +264,7 @@ impl Consensus {
         if !std::mem::take(&mut self.must_sync) {
             return None;
         }
+        self.has_commit_waited = false;
         let write = std::mem::take(&mut self.unwritten);
         let term = write.hard_state.as_ref().map_or(self.written_term, |hard_state| hard_state.term);
         self.writing = Some(Writing { number: self.taken, term, installs: write.install.is_some(), ticks: 0 });

@@ -29,6 +29,7 @@ impl Consensus {
         if let Some(writing) = &mut self.writing {
             writing.ticks += 1;
         }
+        self.sync_idle_commit();
         if self.is_leader() && self.is_slow() && !self.node.raft.prs().is_singleton() {
             if self.write_ticks() > 2 * self.election_ticks {
                 self.step_down();

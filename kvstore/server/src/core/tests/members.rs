@@ -93,6 +93,18 @@ fn write(value: &str) -> Request {
     Request::Put(put(value), put(value).encode_to_vec().into())
 }
 
+/// Regression: after a power cut, a member dropped the last write without a word when a majority came back with older disks.
+#[test]
+fn the_last_write_is_soon_known_on_every_disk_to_be_committed() {
+    let mut three = Three::new(None);
+    let [leader, ..] = three.roles();
+    three.ask(leader, write("1"), 9).unwrap().unwrap();
+    three.pass(4 * TICK);
+    for machine in &three.machines {
+        assert_eq!(machine.hard_state.commit, three.machines[leader].core.state.applied);
+    }
+}
+
 #[test]
 fn a_promotion_is_answered_once_all_count_the_new_voter() {
     let mut three = Three::new(Some(3));
