@@ -163,6 +163,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let done = match command {
                 Command::Auth(command) => auth::run(client, &command, &config).await,
                 Command::Check(command) => check::run(command, &config).await,
+                Command::Snapshot(snapshot::Command::Save { file, .. }) => snapshot::save(client, &config, &file).await,
                 command => operate(command, client).await,
             };
             done.map_err(|error| with_handshake_fault(error, &config))
@@ -209,7 +210,6 @@ async fn operate(command: Command, mut client: etcd_client::Client) -> Result<Ex
         Command::Lease(command) => operate::lease(client, command).await,
         Command::Endpoint(command) => operate::endpoint(client, &command).await,
         Command::Member(command) => member::run(client, command).await,
-        Command::Snapshot(snapshot::Command::Save { file, .. }) => snapshot::save(client, &file).await,
         Command::User(command) => user::run(client, command).await,
         Command::Role(command) => role::run(client, command).await,
         other => unreachable!("{} is taken elsewhere", other.name()),

@@ -81,7 +81,15 @@ pub async fn receive(mut client: etcd_client::Client, to: &mut impl Write) -> Re
     to.flush().context("write the snapshot")
 }
 
-pub(crate) async fn save(client: etcd_client::Client, file: &Path) -> Result<ExitCode> {
+pub(crate) async fn save(
+    mut client: etcd_client::Client,
+    config: &kvstore::EtcdConfig,
+    file: &Path,
+) -> Result<ExitCode> {
+    if client.status().await.is_err_and(|error| error.to_string().contains("no leader")) {
+        eprintln!("warning: this member has no leader, so another one may have later writes");
+        client = kvstore::member_client(config).await?;
+    }
     save_by(file, async |mut to| receive(client, &mut to).await).await
 }
 

@@ -2,6 +2,7 @@
 
 use std::io::Write;
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use cli_support::kubernetes::{Cluster, Pod, items};
@@ -12,13 +13,26 @@ use serde_json::Value;
 const RECORD: &str = "causeway-store-address";
 /// The annotation of pods that can pass a snapshot on.
 const SINCE_0_4: &str = "causeway/snapshots";
+const ASKING: Duration = Duration::from_secs(10);
 
 pub(super) async fn receive(cluster: &Cluster, to: &mut impl Write) -> Result<()> {
     let pods = pods(cluster).await?;
-    let pod = pods.iter().map(Pod::of).find(|pod| pod.is_ready);
-    let pod =
-        pod.with_context(|| format!("no pod of the store is ready: see `causeway status {}`", cluster.flags()))?;
+    // A snapshot is most wanted when none is ready.
+    let mut running = Vec::new();
+    for pod in pods.iter().filter(|pod| runs_store(pod)).map(Pod::of) {
+        running.push((revision(cluster, &pod).await, pod));
+    }
+    let latest = running.into_iter().max_by_key(|(revision, pod)| (pod.is_ready, *revision));
+    let (_, pod) =
+        latest.with_context(|| format!("no pod of the store runs: see `causeway status {}`", cluster.flags()))?;
     cluster.pipe((&pod, "users"), &["causeway", "kvstore", "snapshot", "save", "-"], tokio::io::empty(), to).await
+}
+
+/// `None` if its member does not answer, or has no leader.
+async fn revision(cluster: &Cluster, pod: &Pod) -> Option<i64> {
+    let status = cluster.exec(pod, "users", &["causeway", "kvstore", "status"], ASKING).await.ok()?.stdout;
+    let (_, rest) = status.split_once(", revision ")?;
+    rest.split(',').next()?.trim().parse().ok()
 }
 
 pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Result<()> {
