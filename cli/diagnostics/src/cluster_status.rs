@@ -79,13 +79,17 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
             cluster.list(&format!("/apis/apps/v1/namespaces/{}/{plural}?{PART_OF}", cluster.namespace)).await?;
         workloads.extend(objects.iter().map(|object| Workload::new(kind, object, &pods, nodes)));
     }
+    let mut healthy = None;
     if let Some(agents) = workloads.iter_mut().find(|workload| workload.name == "causeway") {
-        ask_agents(cluster, &pods, agents).await;
+        healthy = ask_agents(cluster, &pods, agents).await;
     }
     let has_placer = workloads.iter().any(|workload| workload.name == "causeway-store-placer");
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
         if has_placer {
             placer::ask(cluster, store).await?;
+        }
+        if let Some(agent) = &healthy {
+            ask_members(cluster, agent, store).await;
         }
         backups::ask(cluster, store).await?;
     }
@@ -98,21 +102,39 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     Ok(report)
 }
 
-async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) {
+/// Returns one that is healthy.
+async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) -> Option<Pod> {
     let is_running = |pod: &&Value| agents.has(pod) && pod["status"]["phase"] == "Running";
     let pods: Vec<Pod> = pods.iter().filter(is_running).map(Pod::of).collect();
     let ask =
         async |pod| cluster.exec(pod, AGENT, &["causeway", "status", "-o", "json"], ANSWER).await?.json::<Healthz>();
     let answers: Vec<_> = stream::iter(&pods).map(ask).buffered(AT_ONCE).collect().await;
-    for (Pod { name, node, .. }, answer) in pods.iter().zip(answers) {
-        let place = format!("{name} on {node}");
+    let mut healthy = None;
+    for (pod, answer) in pods.into_iter().zip(answers) {
+        let place = format!("{} on {}", pod.name, pod.node);
         match answer {
             Err(error) => agents.errors.add(&place, format!("its agent does not answer: {}", error.root_cause())),
             Ok(health) if health.cilium.state != State::Ok => agents.errors.add(&place, health.cilium.msg),
             Ok(health) => {
                 let groups = health.alarm_summary.into_iter().flat_map(|summary| summary.groups);
                 groups.for_each(|group| agents.notices.add(&place, group.message));
+                healthy = Some(pod);
             }
+        }
+    }
+    healthy
+}
+
+/// A member's pod is ready also while that lags, has a full disk or has lost its files.
+async fn ask_members(cluster: &Cluster, agent: &Pod, store: &mut Workload) {
+    match cluster.exec(agent, AGENT, &["causeway", "status", "--brief"], ANSWER).await {
+        Ok(printed) if printed.is_success => {}
+        Ok(printed) => {
+            let said = printed.stdout.trim().trim_start_matches("degraded: ");
+            store.errors.add("causeway-store", if said.is_empty() { printed.stderr.trim() } else { said }.to_owned());
+        }
+        Err(error) => {
+            store.errors.add("causeway-store", format!("its members cannot be asked: {}", error.root_cause()))
         }
     }
 }

@@ -68,6 +68,8 @@ store:
     volume: {}
     schedule: "0 * * * *"
     keep: 24
+    # Needed if the nodes of all members have taints of their own.
+    tolerations: []
   # Keep one member on this node instead, and optionally at this address in place of the Node's InternalIP.
   nodeName: ""
   address: ""

@@ -39,7 +39,7 @@ fn last_failure(cron_job: &Value, jobs: &[Value]) -> Option<String> {
     let (name, why) = (job["metadata"]["name"].as_str()?, end["message"].as_str().unwrap_or_default());
     let last_good = cron_job["status"]["lastSuccessfulTime"].as_str();
     let last_good = last_good.map_or("none has succeeded".to_owned(), |time| format!("the last good one is of {time}"));
-    (end["type"] == "Failed")
+    (end["type"] != "Complete")
         .then(|| format!("the backup {name} has failed ({why}), and {last_good}: see store.backups.volume"))
 }
 
@@ -50,7 +50,7 @@ fn obstacle(job: &str, pod: &Value) -> Option<String> {
     }
     let refusal = items(&pod["status"]["conditions"]).find(|condition| condition["reason"] == "Unschedulable")?;
     let why = refusal["message"].as_str().unwrap_or_default();
-    Some(format!("no node can run the backup {job} ({why}): see store.backups.volume"))
+    Some(format!("no node can run the backup {job} ({why}): see the volume and the tolerations of store.backups"))
 }
 
 fn has_failed(container: &Value) -> bool {
@@ -58,9 +58,10 @@ fn has_failed(container: &Value) -> bool {
     exit_code("state").or(exit_code("lastState")).is_some_and(|code| code != 0)
 }
 
-/// The condition with which a Job has ended.
+/// The condition with which a Job has ended. One whose node is down gets no further than `FailureTarget`.
 fn end_of(job: &Value) -> Option<&Value> {
-    let is_end = |condition: &&Value| condition["type"] == "Complete" || condition["type"] == "Failed";
+    let is_end =
+        |condition: &&Value| matches!(condition["type"].as_str(), Some("Complete" | "Failed" | "FailureTarget"));
     items(&job["status"]["conditions"]).filter(is_end).find(|condition| condition["status"] == "True")
 }
 
@@ -97,6 +98,7 @@ mod tests {
             )
         };
         assert_eq!([said(&[]), said(&["Failed", "Complete"]), said(&["Complete", "Suspended"])], [None, None, None]);
+        assert!(said(&["Complete", "FailureTarget"]).is_some());
         let failure = said(&["Complete", "Failed", "Suspended"]).unwrap();
         assert!(failure.contains("job-1 has failed") && failure.contains("of noon"), "{failure}");
     }

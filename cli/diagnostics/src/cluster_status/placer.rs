@@ -34,8 +34,8 @@ fn add_notes(record: Option<&Value>, store: &mut Workload) {
     if let Some(shortfall) = notes["causeway/shortfall"].as_str() {
         store.notices.add("causeway-store", shortfall.to_owned());
     }
-    if let Some(founding) = notes["causeway/founding"].as_str() {
-        store.notices.add(RECORD, format!("{founding}. Remove the annotation causeway/founding to end this notice"));
+    if let Some(loss) = notes["causeway/loss"].as_str() {
+        store.notices.add(RECORD, format!("{loss}. Remove the annotation causeway/loss to end this notice"));
     }
 }
 
@@ -66,7 +66,7 @@ mod tests {
 
     #[test]
     fn a_store_that_began_empty_says_so() {
-        let store = report(Some(json!({"causeway/founding": "the store began empty"})));
+        let store = report(Some(json!({"causeway/loss": "the store began empty"})));
         assert!(store.errors.0.is_empty());
         assert!(store.notices.0.keys().any(|notice| notice.starts_with("the store began empty")));
     }

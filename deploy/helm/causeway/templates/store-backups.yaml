@@ -10,15 +10,20 @@ kind: CronJob
 metadata: {{- include "causeway.metadata" (list . "causeway-store-backup") | nindent 2 }}
 spec:
   schedule: {{ quote $backups.schedule }}
-  concurrencyPolicy: Forbid
+  # A Job whose node has died never ends.
+  concurrencyPolicy: Replace
   jobTemplate:
     spec:
-      # One that hangs would hold up all later ones.
       activeDeadlineSeconds: 1800
       template:
         spec:
           {{- /* It has the key of root, which only the nodes of members may have. */}}
-          {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
+          {{- /* To tolerate every taint would send it to a node that is down. */}}
+          {{- $tolerations := ternary ($backups.tolerations | default list) (list (dict "operator" "Exists")) (not (not $announces)) }}
+          {{- range without (include "causeway.harmlessTaints" . | fromYamlArray) "node.kubernetes.io/unreachable" }}
+            {{- $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}
+          {{- end }}
+          {{- $place := dict "tolerations" $tolerations "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
           {{- include "causeway.scheduling" (list . $place "system-cluster-critical") | nindent 10 }}
           {{- if not $announces }}
           nodeName: {{ include "causeway.storeNode" . | quote }}

@@ -118,7 +118,11 @@ spec:
         {{- $preferred = append $preferred (dict "weight" $weight "preference" (dict "matchExpressions" (list (dict "key" $label "operator" "Exists")))) }}
       {{- end }}
       {{- $affinity := dict "nodeAffinity" (dict "preferredDuringSchedulingIgnoredDuringExecution" $preferred) }}
-      {{- include "causeway.scheduling" (list . (set (omit .Values.operator "affinity") "affinity" $affinity) "system-cluster-critical") | nindent 6 }}
+      {{- /* The store may need it to get a majority back, so it leaves a silent node sooner than after the usual five minutes. */}}
+      {{- $silent := dict "key" "node.kubernetes.io/unreachable" "operator" "Exists" "effect" "NoExecute" "tolerationSeconds" 5 }}
+      {{- $place := set (omit .Values.operator "affinity") "affinity" $affinity }}
+      {{- $_ := set $place "tolerations" (prepend (.Values.operator.tolerations | default list) $silent) }}
+      {{- include "causeway.scheduling" (list . $place "system-cluster-critical") | nindent 6 }}
       {{- include "causeway.nonRoot" . | nindent 6 }}
       serviceAccountName: causeway-store-placer
       containers:

@@ -7,7 +7,13 @@
 {{- $store := .Values.store }}
 {{- $announces := include "causeway.storeAnnounces" . }}
 {{- $node := include "causeway.storeNode" . }}
-{{- $handOver := dict "preStop" (dict "exec" (dict "command" (list "causeway" "chart" "hand-over-store" .Release.Namespace "causeway-store-address"))) }}
+{{- $handOver := list "causeway" "chart" "hand-over-store" .Release.Namespace "causeway-store-address" }}
+{{- /* A taint that evicts the pod counts as a drain. */}}
+{{- if $store.evictable }}
+  {{- $handOver = append $handOver "--only-harmless-taints" }}
+  {{- range include "causeway.harmlessTaints" . | fromYamlArray }}{{ $handOver = append $handOver (print "--harmless-taint=" .) }}{{ end }}
+{{- end }}
+{{- $handOver = dict "preStop" (dict "exec" (dict "command" $handOver)) }}
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-users") | nindent 2 }}

@@ -127,7 +127,7 @@ async fn without_the_store_a_start_waits_as_long_as_its_copy_is_in_doubt() {
         }
         let (writer, rows) = table();
         let _never_listed = writer.announce(tables::KVSTORE);
-        let applied = Applied { rows, copy: Some(folder.path().join("applied.json")), waits: false };
+        let applied = Applied { rows, kept: table().0, copy: Some(folder.path().join("applied.json")), waits: false };
         let (sender, completed) = tokio::sync::oneshot::channel();
         let complete = move || sender.send(()).unwrap();
         let run = follow(tables().0, Manifests::default(), Some(applied), ParseOptions::test(), complete);

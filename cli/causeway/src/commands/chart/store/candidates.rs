@@ -38,6 +38,11 @@ impl Candidates<'_> {
             if self.selector.use_workers || !has_control_plane || (may_move && members.len() <= 1) {
                 nodes.extend(self.workers().await?);
             }
+        } else if self.selector.only_node.is_none()
+            && !self.selector.use_workers
+            && nodes.values().any(|node| node.is_worker)
+        {
+            nodes.extend(self.list(&format!("labelSelector={CONTROL_PLANE}")).await?);
         }
         Ok(nodes)
     }

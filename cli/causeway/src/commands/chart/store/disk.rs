@@ -23,7 +23,7 @@ pub(super) async fn report(data: &Path, own: &mut Member) {
     match tokio::task::block_in_place(|| kvstore_server::inspect(data)) {
         Ok(stored) => {
             own.loss = Some(if is_retired || stored.is_removed { Loss::Data } else { Loss::Mismatch });
-            own.disk = Some(described(stored));
+            own.disk = Some(described(stored, kvstore_server::has_writes_that_others_lack(data)));
         }
         Err(RecoverError::NothingToKeep) => own.loss = Some(Loss::Data),
         // Data that cannot be read now may be the last there is. Only a store that works gives it up.
@@ -43,8 +43,8 @@ pub(super) fn is_damaged(data: &Path) -> bool {
     kvstore_server::inspect(data).is_err_and(|error| error.is_damage())
 }
 
-fn described(stored: StoredMember) -> Disk {
+fn described(stored: StoredMember, has_own_writes: bool) -> Disk {
     let StoredMember { cluster_ids: mut replaces, revision, other_members: mut others, .. } = stored;
     others.retain(|name| !name.is_empty());
-    Disk { store_id: replaces.pop().unwrap_or_default(), replaces, revision, others }
+    Disk { store_id: replaces.pop().unwrap_or_default(), replaces, revision, others, has_own_writes }
 }

@@ -27,6 +27,8 @@ pub(crate) struct HandOver {
     /// Name of this node
     #[arg(long, env = "K8S_NODE_NAME")]
     node_name: String,
+    #[command(flatten)]
+    selector: Selector,
 }
 
 #[derive(Debug, PartialEq, Eq)]
@@ -57,7 +59,7 @@ impl HandOver {
     async fn leaving(&self) -> Result<Option<Connection>> {
         let connection = Connection::open(&self.record.api_server).await?;
         let object = connection.get(&format!("/api/v1/nodes/{}", self.node_name)).await?.context("the Node is gone")?;
-        Ok(Node::of(&object, &Selector::default(), true).is_leaving.then_some(connection))
+        Ok(Node::of(&object, &self.selector, true).is_leaving.then_some(connection))
     }
 }
 

@@ -141,8 +141,8 @@ impl Placer {
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
         let members = next.as_ref().unwrap_or(&known);
-        let founding = plan.loss_by(members).map(|loss| format!("at {:.0}, {loss}", jiff::Timestamp::now()));
-        record.write_with(connection, members, founding).await?;
+        let loss = plan.loss_by(members).map(|loss| format!("at {:.0}, {loss}", jiff::Timestamp::now()));
+        record.write_with(connection, members, loss).await?;
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
             workload.update(members, &existing, &plan.labelled()).await?;

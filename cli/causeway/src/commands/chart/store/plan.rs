@@ -153,7 +153,14 @@ impl Plan<'_> {
 
     /// Whether the member of this node is to hand its data over.
     fn must_leave(&self, node: &Node) -> bool {
-        node.is_excluded || (node.is_leaving && self.members.len() <= FEW)
+        node.is_excluded || (node.is_leaving && self.members.len() <= FEW) || self.is_needless_worker(node)
+    }
+
+    /// A worker has the store's keys only while the control plane lacks nodes for as many members.
+    fn is_needless_worker(&self, node: &Node) -> bool {
+        let voters = self.limit.min(self.members.len().saturating_sub(1) | 1);
+        let places = || self.nodes.values().filter(|other| other.is_usable() && !other.is_worker).count();
+        node.is_worker && !node.is_down && !self.uses_workers && places() >= voters
     }
 
     /// Whether the member of this node has not handed its data over in time.

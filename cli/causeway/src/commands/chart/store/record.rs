@@ -14,8 +14,8 @@ const PINNED_BEFORE: &str = "causeway/pinned-before";
 /// Annotations for `causeway status`: why the placer is stuck, and why there are fewer members than were asked for.
 const PROBLEM: &str = "causeway/problem";
 const SHORTFALL: &str = "causeway/shortfall";
-/// The last time that the store was founded anew after a loss. It stays until somebody removes it.
-const FOUNDING: &str = "causeway/founding";
+/// The last time that the store has lost writes. It stays until somebody removes it.
+const LOSS: &str = "causeway/loss";
 /// The key that clients read.
 const ADDRESSES: &str = "store.address";
 
@@ -55,6 +55,9 @@ pub(super) struct Disk {
     pub(super) revision: i64,
     /// The nodes of the other members that it knows. They may have later data, of which the record knows nothing.
     pub(super) others: Vec<String>,
+    /// It has acknowledged writes that the other members have forgotten.
+    #[serde(default)]
+    pub(super) has_own_writes: bool,
 }
 
 /// A snapshot that has been restored on a member's node.
@@ -166,12 +169,12 @@ impl Record {
         self.write_with(connection, members, None).await
     }
 
-    /// The same, with the words for a founding that these members mean.
+    /// The same, with the words for the writes that are lost with these members.
     pub(super) async fn write_with(
         &self,
         connection: &Connection,
         members: &Members,
-        founding: Option<String>,
+        loss: Option<String>,
     ) -> Result<()> {
         if *members == self.members {
             return Ok(());
@@ -179,8 +182,8 @@ impl Record {
         let addresses: String =
             members.values().filter_map(Member::serving_address).map(|ip| format!("{ip}\n")).collect();
         let mut annotations = json!({MEMBERS: serde_json::to_string(members)?, PINNED_BEFORE: null});
-        if let Some(founding) = founding {
-            annotations[FOUNDING] = founding.into();
+        if let Some(loss) = loss {
+            annotations[LOSS] = loss.into();
         }
         let patch = json!({
             "metadata": {"resourceVersion": self.version, "annotations": annotations},

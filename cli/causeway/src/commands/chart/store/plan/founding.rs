@@ -74,10 +74,23 @@ impl Plan<'_> {
 
     /// What is lost if these are the next members, in words. A restore has said that itself.
     pub(in super::super) fn loss_by(&self, next: &Members) -> Option<String> {
+        if self.restored().is_some() {
+            return None;
+        }
+        let is_given_up = |(name, member): &(&String, &Member)| {
+            let is_replaced = next.get(*name).is_none_or(|new| new.instance != member.instance);
+            is_replaced && member.disk.as_ref().is_some_and(|disk| disk.has_own_writes)
+        };
+        if let Some((node, _)) = self.members.iter().find(is_given_up) {
+            return Some(format!(
+                "most members had come back with older disks, and the writes that only {node} had were lost. They are in \
+                 /var/lib/causeway-store there"
+            ));
+        }
         let (node, founder) = next.first_key_value().filter(|_| next.len() == 1)?;
         let is_new = self.members.get(node).is_none_or(|before| before.instance != founder.instance);
         let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
-        if !is_new || voters == 0 || self.restored().is_some() {
+        if !is_new || voters == 0 {
             return None;
         }
         let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();

@@ -45,6 +45,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             replaces: if has("recovered") { vec![7] } else { Vec::new() },
             revision: revision.parse().unwrap(),
             others: if has("names-d") { vec!["d".to_owned()] } else { Vec::new() },
+            has_own_writes: has("ahead"),
         };
         disks.extend(words.split_once('#').map(|told| (name.to_owned(), disk(told))));
         if has("deleted") && disks.contains_key(name) {
@@ -330,4 +331,25 @@ fn a_founding_that_may_lose_writes_is_told() {
     {
         assert_eq!(loss(harmless), None, "{harmless}");
     }
+}
+
+/// Regression: it was replaced like any other, and nothing told of its writes.
+#[test]
+fn the_writes_of_a_member_that_was_ahead_are_not_lost_in_silence() {
+    let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.next()));
+    assert!(loss("a voter #5, b voter #5, c voter wiped ahead #9").unwrap().contains("only c had"));
+    assert_eq!(loss("a voter #5, b voter #5, c voter wiped #3"), None);
+}
+
+/// Regression: a member stayed on its worker after `store.useWorkers` was turned off.
+#[test]
+fn a_member_returns_to_the_control_plane_when_that_has_room() {
+    check(&[
+        (3, "a voter control, b voter control, c voter, d control", "ab"),
+        (3, "a voter control, b voter control, c voter, d control useWorkers", "abc"),
+        (3, "a voter control, b voter control, c voter, d control voter", "abd"),
+        (3, "a voter control, b voter, c voter, d control", "abc"),
+        (1, "a voter, b control", "ab+"),
+        (1, "a voter down silent, b control", "a"),
+    ]);
 }
