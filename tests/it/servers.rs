@@ -33,6 +33,7 @@ fn servers_share_secrets_leave_and_recover() {
     on_hosts(start)
         .stage("a cluster", begin)
         .stage("three servers", grow)
+        .destructive_step("only a removed server is left", |hosts| a_removed_server_recovers(hosts))
         .stage("secrets", a_new_token_holds_on_every_server)
         .stage("leave", a_server_leaves_and_returns)
         .stage("no majority", the_last_one_goes_on)
@@ -150,6 +151,18 @@ fn a_survivor_goes_on_alone(hosts: &Hosts) -> Result<()> {
     let survivor = hosts.host("a2")?;
     has_voters(survivor, &["a2"])?;
     wait_until("a pod with new labels starts", WITHIN, || survivor.run(&add_pod("last")).map(drop))
+}
+
+/// Regression: its agent had forgotten the member's address. No snapshot could be saved without a leader.
+fn a_removed_server_recovers(hosts: &Hosts) -> Result<()> {
+    let (a2, a3) = (hosts.host("a2")?, hosts.host("a3")?);
+    a2.run("causeway kvstore set --key k --value kept; causeway kvstore member remove a3")?;
+    says(a3, "cat /var/lib/causeway/store-members", |members| !members.contains("\nhttps://192.168.50.33"))?;
+    hosts.host("a1")?.lose()?;
+    says(a2, "causeway kvstore snapshot save /mnt/store.snapshot", |said| said.contains("this member has no leader"))?;
+    a2.lose()?;
+    a3.run("causeway recover --snapshot /mnt/store.snapshot --wait 1m; causeway kvstore get k")?;
+    says(a3, "causeway status | grep ^KVStore || true", |line| line.contains("Ok"))
 }
 
 fn a_new_token_holds_on_every_server(hosts: &Hosts) -> Result<()> {

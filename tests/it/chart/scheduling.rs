@@ -50,10 +50,31 @@ fn an_evictable_store_tolerates_only_what_its_placer_does() {
         let pod = &objects.get("Deployment", "causeway-store")["spec"]["template"];
         assert!(pod["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"].is_null());
         let args = objects.container("placer")["args"].to_string();
-        assert!(args.contains("--only-harmless-taints"));
-        for toleration in pod["spec"]["tolerations"].as_array().unwrap() {
-            assert!(args.contains(&format!("--harmless-taint={}\"", toleration["key"].as_str().unwrap())));
+        // Regression: a taint that evicted the only member ended it before its successor had the data.
+        let hand_over = objects.container("store")["lifecycle"]["preStop"].to_string();
+        for words in [args, hand_over] {
+            assert!(words.contains("--only-harmless-taints"));
+            for toleration in pod["spec"]["tolerations"].as_array().unwrap() {
+                assert!(words.contains(&format!("--harmless-taint={}\"", toleration["key"].as_str().unwrap())));
+            }
         }
+    });
+}
+
+/// Regression: a backup went to a node that was down, and held up all later ones. The placer stayed on one for five minutes.
+#[test]
+fn neither_backups_nor_the_placer_wait_for_a_node_that_is_down() {
+    const DOWN: &str = "node.kubernetes.io/unreachable";
+    with_helm(|| {
+        let objects = Objects::of("store.backups.volume.hostPath.path=/b,store.backups.tolerations[0].key=own");
+        let backups = &objects.get("CronJob", "causeway-store-backup")["spec"];
+        assert_eq!(backups["concurrencyPolicy"], "Replace");
+        let tolerations = backups["jobTemplate"]["spec"]["template"]["spec"]["tolerations"].as_array().unwrap();
+        let keys: Vec<_> = tolerations.iter().map(|toleration| toleration["key"].as_str().unwrap()).collect();
+        assert!(keys.contains(&"own") && !keys.contains(&DOWN), "{keys:?}");
+        let placer = &objects.get("Deployment", "causeway-store-placer")["spec"]["template"]["spec"];
+        let toleration = placer["tolerations"].as_array().unwrap().iter().find(|it| it["key"] == DOWN).unwrap();
+        assert_eq!(toleration["tolerationSeconds"], 5);
     });
 }
 

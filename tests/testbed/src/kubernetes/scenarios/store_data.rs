@@ -26,6 +26,7 @@ pub(super) fn outlives_its_nodes(stage: &mut Stage) -> Result<String> {
         machines.extend([add_machine(stage, 62)?, add_machine(stage, 63)?]);
         has_voters(&stage.east, &machines)?;
         goes_back_to_a_snapshot(stage, &machines)?;
+        outlives_its_files(stage, &machines)?;
         a_job_saves_one(&stage.east)?;
         (64..67).try_for_each(|number| replace_first(stage, &mut machines, number))?;
 
@@ -74,6 +75,23 @@ fn goes_back_to_a_snapshot(stage: &Stage, machines: &VecDeque<Node>) -> Result<(
     ensure!(machines.iter().all(|it| kvstore(east, Some(it), "get later").is_err()), "a member has a later write");
     workload::try_new_pod(east, "restored")?;
     workload::remove(east, "restored")
+}
+
+/// Regression: the status was OK, and then no snapshot could be saved because no pod was ready.
+fn outlives_its_files(stage: &Stage, machines: &VecDeque<Node>) -> Result<()> {
+    let (admin, file) = (stage.administrator()?, stage.plan.dir.join("east.snapshot"));
+    for (count, machine) in (1..).zip(machines) {
+        machine.shell("rm -r /var/lib/causeway-store/data/*")?;
+        wait_until("the status tells of it", SETTLE, || {
+            let status = format!("{:?}", admin.causeway("status --context east"));
+            let sign = if count == 1 { "has lost its files" } else { "pods are not ready" };
+            ensure!(status.contains(sign), "{status}");
+            Ok(())
+        })?;
+    }
+    admin.causeway(&format!("kvstore snapshot save {} --context east", file.display()))?;
+    admin.causeway(&format!("kvstore snapshot restore {} --context east --force", file.display()))?;
+    has_voters(&stage.east, machines)
 }
 
 fn a_job_saves_one(east: &Cluster) -> Result<()> {
