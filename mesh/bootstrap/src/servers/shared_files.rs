@@ -2,7 +2,7 @@
 //!
 //! Each server remembers the version that it saw last, so it can tell its own changes from those of others. Versions are
 //! numbered, so a store that was restored from an old snapshot is corrected. A server that was itself put back from a copy counts on
-//! from an old number, so versions from before and after a recovery are not compared by their numbers.
+//! from an old number, so each version also names its ancestors. Two that do not descend from each other are united.
 //!
 //! The value is encrypted with a key that only
 //! servers have: a snapshot of the store must not be enough to become one.
@@ -23,6 +23,8 @@ pub(super) const NAMES: [&str; 4] = [HOSTS, JOIN_SECRET, super::SECRET, SEEN];
 const HOSTS: &str = "hosts";
 const JOIN_SECRET: &str = "join-secret";
 const SEEN: &str = "shared.json";
+/// A server that has missed more versions unites its own with them, which at worst revokes a host once more.
+const MAX_LINEAGE: usize = 256;
 /// Hosts may read nothing here.
 const KEY: &str = "causeway-servers/v1/files";
 /// The same, sealed with the key of the cluster's authority: a copy of `/etc/causeway` may be older than that of the members.
@@ -33,11 +35,14 @@ const COPY: &str = "causeway-servers/v1/files-copy";
 struct Version {
     number: u64,
     files: BTreeMap<String, String>,
-    /// The ID of the store in which it was shared. Release 0.3.0 drops this and the next.
+    /// The ID of the store in which it was shared. Release 0.3.0 drops this and all that follows.
     store: Option<u64>,
     /// When each file was last changed, in milliseconds since 1970.
     #[serde(default)]
     changed: BTreeMap<String, u64>,
+    /// A random mark for each of the last versions that it descends from, and last for itself.
+    #[serde(default)]
+    lineage: Vec<u64>,
 }
 
 /// For [`KEY`] and for [`COPY`].
@@ -51,6 +56,7 @@ struct SealingKeys {
 struct Occasion {
     store: u64,
     millis: u64,
+    mark: u64,
 }
 
 /// Publishes this server's changes, and takes those of the others. An only server does so too, for the copy of its files
@@ -70,6 +76,7 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
     let occasion = Occasion {
         store: found.header().context("the answer has no header")?.cluster_id(),
         millis: runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis().try_into()?,
+        mark: rand::random(),
     };
     let next = merge(&seen, &local, &stored, occasion)?;
     if [original, copy].iter().any(|version| version.as_ref() != Some(&next)) {
@@ -101,14 +108,7 @@ fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
 
 /// The newer of `seen` and `stored`, with what has changed here since `seen`.
 fn merge(seen: &Version, local: &BTreeMap<String, String>, stored: &Version, now: Occasion) -> Result<Version> {
-    let has_missed_a_recovery = seen.store.is_some_and(|id| id != now.store) && stored.store == Some(now.store);
-    let newest = if has_missed_a_recovery {
-        &united(seen, stored)?
-    } else if stored.number >= seen.number {
-        stored
-    } else {
-        seen
-    };
+    let newest = &reconciled(seen, stored, now)?;
     let mut next = Version { store: Some(now.store), ..newest.clone() };
     for (name, own) in local.iter().filter(|(name, own)| seen.files.get(*name) != Some(own)) {
         let text = if name == HOSTS {
@@ -122,12 +122,32 @@ fn merge(seen: &Version, local: &BTreeMap<String, String>, stored: &Version, now
             next.number = newest.number + 1;
         }
     }
+    if next.files != newest.files || (next.lineage.is_empty() && !next.files.is_empty()) {
+        next.lineage.push(now.mark);
+    }
+    next.lineage.drain(..next.lineage.len().saturating_sub(MAX_LINEAGE));
     Ok(next)
 }
 
+/// The one that descends from the other, or else both united.
+fn reconciled(seen: &Version, stored: &Version, now: Occasion) -> Result<Version> {
+    let has_missed_a_recovery = seen.store.is_some_and(|id| id != now.store) && stored.store == Some(now.store);
+    let newest = match (seen.lineage.last(), stored.lineage.last()) {
+        (Some(own), _) if stored.lineage.contains(own) => stored,
+        (_, Some(theirs)) if seen.lineage.contains(theirs) => seen,
+        (Some(_), Some(_)) => return united(seen, stored, now),
+        // One of them is from 0.3.0.
+        _ if has_missed_a_recovery => return united(seen, stored, now),
+        _ if stored.number >= seen.number => stored,
+        _ => seen,
+    };
+    Ok(newest.clone())
+}
+
 /// The later of each secret and the hosts of both. A host that either has revoked stays out.
-fn united(before: &Version, after: &Version) -> Result<Version> {
-    let mut both = Version { number: before.number.max(after.number) + 1, ..after.clone() };
+fn united(before: &Version, after: &Version, now: Occasion) -> Result<Version> {
+    let lineage = after.lineage.iter().chain(before.lineage.last()).copied().chain([now.mark]).collect();
+    let mut both = Version { number: before.number.max(after.number) + 1, lineage, ..after.clone() };
     for (name, changed) in before.changed.iter().filter(|(name, changed)| Some(*changed) > after.changed.get(*name)) {
         both.files.extend(before.files.get(name).map(|text| (name.clone(), text.clone())));
         both.changed.insert(name.clone(), *changed);
@@ -178,12 +198,12 @@ impl Version {
 mod tests {
     use super::*;
 
-    const NOW: Occasion = Occasion { store: 7, millis: 1_000 };
+    const NOW: Occasion = Occasion { store: 7, millis: 1_000, mark: 99 };
 
     fn version(number: u64, hosts: &str, secret: &str) -> Version {
         let hosts = Hosts::parse(hosts).unwrap().text();
         let files = [(HOSTS.to_owned(), hosts), ("join-secret".to_owned(), secret.to_owned())].into();
-        Version { number, files, store: Some(NOW.store), changed: BTreeMap::new() }
+        Version { number, files, store: Some(NOW.store), ..Version::default() }
     }
 
     #[test]
@@ -197,8 +217,27 @@ mod tests {
 
     #[test]
     fn an_old_snapshot_lets_no_revoked_host_in_again() {
-        let seen = version(4, "a revoked", "new");
-        assert!(merge(&seen, &seen.files, &version(3, "a", "old"), NOW).unwrap() == seen);
+        let seen = Version { lineage: vec![1, 2], ..version(4, "a revoked", "new") };
+        for lineage in [vec![], vec![1]] {
+            assert!(merge(&seen, &seen.files, &Version { lineage, ..version(3, "a", "old") }, NOW).unwrap() == seen);
+        }
+    }
+
+    /// Regression: the others had been put back from images, so its number was higher, in a store with the same ID.
+    #[test]
+    fn a_server_that_has_counted_further_undoes_no_revocation_and_no_renewal() {
+        let at = |millis, lineage: &[u64], version| Version {
+            changed: [("join-secret".to_owned(), millis)].into(),
+            lineage: lineage.to_vec(),
+            ..version
+        };
+        let returning = at(500, &[1, 2, 3, 4], version(4, "a\nb", "replaced"));
+        let current = at(900, &[1, 5, 6], version(3, "a\nb revoked", "latest"));
+        let merged = merge(&returning, &returning.files, &current, NOW).unwrap();
+        assert_eq!(merged.files, current.files);
+        for seen in [&current, &returning, &merged] {
+            assert!(merge(seen, &seen.files, &merged, NOW).unwrap() == merged, "all take it as it is");
+        }
     }
 
     #[test]
