@@ -24,6 +24,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .step("a closed port", a_closed_port_between_followers_is_not_ok)
         .step("closed client ports", a_majority_that_does_not_answer_here_is_left_alone)
         .step("an alarm", an_alarm_is_not_ok)
+        .stage("a mistaken recovery", a_join_gives_a_mistaken_recovery_up)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
         .step("forgotten writes", copies::the_last_copy_of_a_write_is_given_up_only_by_force)
         .stage("a restore", a_snapshot_takes_the_place_of_all_members)
@@ -80,6 +81,21 @@ fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<(
 }
 
 /// Regression: it was OK until an agent's write had failed.
+/// Regression: the store still listed that server, so `join` started its member, which stopped the working majority.
+fn a_join_gives_a_mistaken_recovery_up(hosts: &Hosts) -> Result<()> {
+    let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
+    let token = a1.run("causeway kvstore member move-leader a1 >/dev/null; causeway token --server")?;
+    a3.run(
+        "iptables -I INPUT -i eth0 -j DROP; iptables -I OUTPUT -o eth0 -p tcp -j REJECT --reject-with tcp-reset
+         causeway recover --force --wait 1s || true
+         systemctl stop causeway-join causeway-store; iptables -D INPUT 1; iptables -D OUTPUT 1",
+    )?;
+    wait_until("the majority takes a write", WITHIN, || a1.run("causeway kvstore set --key meanwhile --value kept"))?;
+    a3.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
+    has_voters(a3, &["a1", "a2", "a3"])?;
+    says(a3, "causeway kvstore get meanwhile", |value| value.contains("kept"))
+}
+
 fn an_alarm_is_not_ok(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
     // No command raises one: these are the bytes of an `AlarmRequest` that activates NOSPACE.

@@ -6,6 +6,7 @@ use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
 use bootstrap::{Address, FormerData, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
+use kvstore_server::RecoverError;
 use model::NodeName;
 
 use super::host::{self, Host};
@@ -94,10 +95,10 @@ fn is_own_token(args: &Args, layout: &Layout) -> Result<bool> {
 
 async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<bool> {
     let data = super::downgrade::data_dir(layout)?;
-    let has_member =
-        kvstore_server::has_member(&data)? && !kvstore_server::inspect(&data).is_err_and(|error| error.is_unreadable());
-    let former = if has_member {
-        FormerData::Usable
+    let stored = kvstore_server::has_member(&data)?.then(|| kvstore_server::inspect(&data));
+    let former = if let Some(stored) = stored.filter(|stored| !stored.as_ref().is_err_and(RecoverError::is_unreadable))
+    {
+        FormerData::Usable { store_id: stored.ok().and_then(|stored| stored.cluster_ids.last().copied()) }
     } else if kvstore_server::has_writes_that_others_lack(&data) && !args.force {
         FormerData::LastCopy
     } else {

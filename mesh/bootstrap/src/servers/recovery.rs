@@ -57,7 +57,10 @@ pub struct Answering {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FormerData {
     /// A member may run on it.
-    Usable,
+    Usable {
+        /// The ID of its store; `None` while the member runs.
+        store_id: Option<u64>,
+    },
     /// Nothing, or nothing that is still wanted.
     Dispensable,
     /// Acknowledged writes that the store lacks, and that nobody has given up.
@@ -268,12 +271,21 @@ pub async fn rejoin(
     let mut store = kvstore::etcd_client(&root).await?;
     let list = timeout(STORE_TIMEOUT, store.member_list()).await.with_context(silent)?.with_context(silent)?;
     let options = files::read(&layout.store())?.unwrap_or_default();
+    let cluster_id = list.header().map(ResponseHeader::cluster_id);
     // Without a peer port, its files are from before the cluster had other servers.
-    if former == FormerData::Usable
+    if let FormerData::Usable { store_id } = former
         && has_peer_port(&options)
         && list.members().iter().any(|member| member.peer_urls().contains(&url))
     {
-        return Ok(false);
+        // After a recovery here, the other store still lists this server, and its member would stop that store.
+        let store_id = match store_id {
+            Some(stored) => Some(stored),
+            None => ask_members(layout).await?.iter().find(|it| it.is_own).map(|own| own.cluster_id),
+        };
+        let silent = "nothing is changed: this server's member runs but does not answer. Run `systemctl stop causeway-store` first";
+        if Some(store_id.context(silent)?) == cluster_id {
+            return Ok(false);
+        }
     }
     if let Some(original) = original_server(layout).await? {
         bail!(
@@ -292,7 +304,6 @@ pub async fn rejoin(
         is_here && (lost.is_some() || options.contains(&format!("//{address}:"))),
         "nothing is changed: this server's member does not listen at {address}: check --address"
     );
-    let cluster_id = list.header().map(ResponseHeader::cluster_id);
     let works_apart = |it: &Answering| it.is_own && it.has_leader && Some(it.cluster_id) != cluster_id;
     if ask_members(layout).await?.iter().any(works_apart) {
         bail!(
