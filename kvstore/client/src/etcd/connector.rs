@@ -150,6 +150,7 @@ impl Connector {
             })
         };
         let (address, stream) = first(endpoints, attempt).await.map_err(|failed| {
+            self.0.members.lock().recall(&self.0.config);
             let failed = failed.iter().map(|((name, _), error)| format!("{name}: {error}"));
             let refused = refused.iter().map(|name| format!("{name}: it has the store from before a recovery"));
             io::Error::other(Vec::from_iter(failed.chain(refused)).join("; "))

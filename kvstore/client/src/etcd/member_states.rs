@@ -44,15 +44,15 @@ pub enum Progress {
 }
 
 /// The members by name, or by URL if none lists them within `limit`. None if the store has only one, without
-/// an alarm, and neither that nor this client finds a second store.
+/// an alarm, and neither that nor this client finds a second store; and for a user who may not read the client's key.
 pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberState> {
     // The member that a client would choose may take connections and answer nothing.
     let mut sources = vec![config.clone()];
     let known = Some(known_endpoints(config)).filter(|urls| urls.len() > 1).unwrap_or_default();
     sources.extend(known.iter().flat_map(|url| config.addresses(url).into_iter().map(|it| only(config, url, it))));
-    // Such as a user who may not read the client's key.
-    if crate::Etcd::connect(config, false).is_err() {
-        return Vec::new();
+    if let Err(error) = crate::Etcd::connect(config, false) {
+        let is_for_others = config.key_file.as_ref().is_some_and(|key| std::fs::File::open(key).is_err());
+        return if is_for_others { Vec::new() } else { vec![MemberState::unasked(&error)] };
     }
     let list = async |source| member_client(source).await.map_err(drop)?.member_list().await.map_err(drop);
     let listings = sources.iter().map(|source| Box::pin(list(source)));
@@ -98,7 +98,14 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         name: if member.name().is_empty() { format!("{:x}", member.id()) } else { member.name().to_owned() },
         is_learner: member.is_learner(),
         is_leader: leader == Some(member.id()),
-        warnings: answer_of(member.id()).map(warnings).unwrap_or_default(),
+        warnings: {
+            let mut said = answer_of(member.id()).map(warnings).unwrap_or_default();
+            let alarm = format!("memberID:{} alarm:CORRUPT", member.id());
+            if answers.iter().flat_map(etcd_client::StatusResponse::errors).any(|error| error.trim() == alarm) {
+                said.push(format!("is named by the alarm CORRUPT: replace member {:x}", member.id()));
+            }
+            said
+        },
         alarms: answer_of(member.id()).filter(|_| leader == Some(member.id())).map(alarms).unwrap_or_default(),
         progress: match answer_of(member.id()) {
             Some(status) if status.errors().iter().any(|error| error == FULL_DISK) => Progress::FullDisk,
@@ -144,6 +151,18 @@ pub(super) fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> Etc
 // === impl MemberState ===
 
 impl MemberState {
+    /// Stands for all of them.
+    fn unasked(error: &dyn std::error::Error) -> Self {
+        Self {
+            name: "this host".to_owned(),
+            is_learner: false,
+            is_leader: false,
+            progress: Progress::Unknown,
+            warnings: vec![format!("cannot ask them: {}", runtime::chain(error))],
+            alarms: BTreeSet::new(),
+        }
+    }
+
     pub fn is_well(&self) -> bool {
         self.is_in_sync() && self.alarms.is_empty()
     }
@@ -173,5 +192,23 @@ impl std::fmt::Display for MemberState {
             Progress::Behind(1) => f.write_str("is 1 entry behind"),
             Progress::Behind(entries) => write!(f, "is {entries} entries behind"),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: with a certificate that was not valid by this host's clock, all members counted as well.
+    #[tokio::test]
+    async fn members_that_cannot_be_asked_are_not_well() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("client.pem");
+        let (cert_file, key_file) = (Some(file.clone()), Some(file.clone()));
+        let config = EtcdConfig { cert_file, key_file, ..EtcdConfig::insecure("https://127.0.0.1:1") };
+        assert_eq!(member_states(&config, Duration::ZERO).await, [], "the key is not for this user");
+        std::fs::write(file, "no certificate").unwrap();
+        let states = member_states(&config, Duration::ZERO).await;
+        assert!(!states[0].is_well() && states[0].to_string().starts_with("this host cannot ask them"));
     }
 }

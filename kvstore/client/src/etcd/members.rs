@@ -73,6 +73,17 @@ impl Members {
         self.arrange();
     }
 
+    /// Adds the members that another process has saved since, to be tried last. This one may have lost the others before it heard of them.
+    pub(super) fn recall(&mut self, config: &EtcdConfig) {
+        let mut new = self.usable(saved(config).urls.iter().map(String::as_str));
+        new.retain(|url| !self.urls.contains(url) && !self.dropped.contains(url));
+        if !new.is_empty() {
+            self.dropped.splice(..0, new);
+            self.dropped.truncate(MAX_LEARNED);
+            self.arrange();
+        }
+    }
+
     pub(super) fn first_configured(&self) -> Option<&Address> {
         self.configured.first().map(|(_, address)| address)
     }
@@ -211,6 +222,17 @@ mod tests {
         );
         assert_eq!(members("http://a:1").known_store().map(|it| (it.id, it.former)), Some((8, vec![7])));
         assert!(members("http://a:11").known_store().is_none());
+    }
+
+    /// Regression: a new server's agent tried only the former servers, which were lost just after its join.
+    #[test]
+    fn a_process_that_reaches_nobody_looks_at_what_others_have_learned() {
+        let folder = tempfile::tempdir().unwrap();
+        let config = EtcdConfig { members_file: Some(folder.path().join("m")), ..EtcdConfig::insecure("http://a:1") };
+        let mut running = Members::new(&config, false);
+        Members::new(&config, false).learn(7, ["http://a:1", "http://b:1"].into_iter());
+        running.recall(&config);
+        assert_eq!(Vec::from_iter(running.to_try().into_iter().map(|(name, _)| name)), ["http://a:1", "http://b:1"]);
     }
 
     #[test]
