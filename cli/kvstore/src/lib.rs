@@ -159,8 +159,12 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         | Command::Watch { .. } => execute(command, options.connect().await?).await,
         command => {
             let config = options.etcd_config()?;
-            let client = kvstore::etcd_client(&config).await?;
+            let mut client = kvstore::etcd_client(&config).await?;
             let done = match command {
+                Command::Status if lacks_leader(&mut client).await => {
+                    let member = kvstore::member_client(&config).await?;
+                    operate::endpoint(member, &operate::Endpoint::Status).await.map(|_| ExitCode::FAILURE)
+                }
                 Command::Auth(command) => auth::run(client, &command, &config).await,
                 Command::Check(command) => check::run(command, &config).await,
                 Command::Snapshot(snapshot::Command::Save { file, .. }) => snapshot::save(client, &config, &file).await,
@@ -170,6 +174,11 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         }
     };
     done.context(at).map_err(|error| permission_error::explained(error, &chosen))
+}
+
+/// Such a member refuses all that this client asks, but tells a `member_client` what it has.
+async fn lacks_leader(client: &mut etcd_client::Client) -> bool {
+    client.status().await.is_err_and(|error| error.to_string().contains("no leader"))
 }
 
 /// Says what is wrong with the certificates, if that is why there is no connection: the transport does not say.

@@ -13,6 +13,8 @@ use kvstore_server::FormerMembers;
 use kvstore_server::private_file::PrivateFile;
 use kvstore_server::snapshot::{Restore, Summary, restore, summary};
 
+const WITHOUT_LEADER: &str =
+    "warning: the snapshot is of a member that has no leader, so another one may have later writes";
 /// The flags that name a Kubernetes cluster.
 const ON_KUBERNETES: [&str; 2] = ["context", "kubeconfig"];
 
@@ -86,8 +88,8 @@ pub(crate) async fn save(
     config: &kvstore::EtcdConfig,
     file: &Path,
 ) -> Result<ExitCode> {
-    if client.status().await.is_err_and(|error| error.to_string().contains("no leader")) {
-        eprintln!("warning: this member has no leader, so another one may have later writes");
+    if super::lacks_leader(&mut client).await {
+        eprintln!("{WITHOUT_LEADER}");
         client = kvstore::member_client(config).await?;
     }
     save_by(file, async |mut to| receive(client, &mut to).await).await

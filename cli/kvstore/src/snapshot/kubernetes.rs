@@ -15,24 +15,38 @@ const RECORD: &str = "causeway-store-address";
 const SINCE_0_4: &str = "causeway/snapshots";
 const ASKING: Duration = Duration::from_secs(10);
 
+/// The greatest is the best to take a snapshot from.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+struct Position {
+    has_leader: bool,
+    revision: i64,
+}
+
+impl Position {
+    /// Takes what `causeway kvstore status` has printed.
+    fn parse(status: &str) -> Option<Self> {
+        let (_, rest) = status.split_once(", revision ")?;
+        let revision = rest.split(',').next()?.trim().parse().ok()?;
+        Some(Self { has_leader: !status.contains(", leader 0,"), revision })
+    }
+}
+
 pub(super) async fn receive(cluster: &Cluster, to: &mut impl Write) -> Result<()> {
     let pods = pods(cluster).await?;
     // A snapshot is most wanted when none is ready.
-    let mut running = Vec::new();
+    let mut answering = Vec::new();
     for pod in pods.iter().filter(|pod| runs_store(pod)).map(Pod::of) {
-        running.push((revision(cluster, &pod).await, pod));
+        let status = cluster.exec(&pod, "users", &["causeway", "kvstore", "status"], ASKING).await;
+        answering
+            .extend(status.ok().and_then(|status| Position::parse(&status.stdout)).map(|position| (position, pod)));
     }
-    let latest = running.into_iter().max_by_key(|(revision, pod)| (pod.is_ready, *revision));
-    let (_, pod) =
-        latest.with_context(|| format!("no pod of the store runs: see `causeway status {}`", cluster.flags()))?;
+    let latest = answering.into_iter().max_by_key(|(position, _)| *position);
+    let (position, pod) =
+        latest.with_context(|| format!("no member of the store answers: see `causeway status {}`", cluster.flags()))?;
+    if !position.has_leader {
+        eprintln!("{}", super::WITHOUT_LEADER);
+    }
     cluster.pipe((&pod, "users"), &["causeway", "kvstore", "snapshot", "save", "-"], tokio::io::empty(), to).await
-}
-
-/// `None` if its member does not answer, or has no leader.
-async fn revision(cluster: &Cluster, pod: &Pod) -> Option<i64> {
-    let status = cluster.exec(pod, "users", &["causeway", "kvstore", "status"], ASKING).await.ok()?.stdout;
-    let (_, rest) = status.split_once(", revision ")?;
-    rest.split(',').next()?.trim().parse().ok()
 }
 
 pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Result<()> {
@@ -90,4 +104,18 @@ fn runs_store(pod: &Value) -> bool {
     let is_reported = ready.is_some_and(|ready| ready["status"] == "True" || ready["reason"] == "ContainersNotReady");
     let mut containers = items(&pod["status"]["containerStatuses"]);
     is_reported && containers.any(|container| container["name"] == "store" && container["state"]["running"].is_object())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Regression: without a majority, the last pod by name gave the snapshot.
+    #[test]
+    fn a_member_with_a_leader_comes_first_and_then_the_latest() {
+        let at =
+            |leader, end| Position::parse(&format!("member 1 of cluster 2, leader {leader}, term 3, revision {end}\n"));
+        let ascending = [at("0", "252, etcdserver: no leader"), at("0", "263, etcdserver: no leader"), at("a7", "9")];
+        assert!(ascending[0].is_some() && ascending.is_sorted_by(|a, b| a < b), "{ascending:?}");
+    }
 }
