@@ -68,7 +68,6 @@ fn neither_backups_nor_the_placer_wait_for_a_node_that_is_down() {
     with_helm(|| {
         let objects = Objects::of("store.backups.volume.hostPath.path=/b,store.backups.tolerations[0].key=own");
         let backups = &objects.get("CronJob", "causeway-store-backup")["spec"];
-        assert_eq!(backups["concurrencyPolicy"], "Replace");
         let tolerations = backups["jobTemplate"]["spec"]["template"]["spec"]["tolerations"].as_array().unwrap();
         let keys: Vec<_> = tolerations.iter().map(|toleration| toleration["key"].as_str().unwrap()).collect();
         assert!(keys.contains(&"own") && !keys.contains(&DOWN), "{keys:?}");

@@ -2,11 +2,14 @@
 
 use anyhow::Result;
 use cli_support::kubernetes::{Cluster, items};
+use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
 use super::workload::Workload;
 
 const CRON_JOB: &str = "causeway-store-backup";
+/// A cloud takes up to a minute to attach a volume.
+const STARTS_WITHIN: SignedDuration = SignedDuration::from_secs(120);
 
 /// Adds to the store's report the last Job that has ended, if it has failed, and the pods of those that run.
 pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
@@ -23,7 +26,14 @@ pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
     }
     for job in jobs.iter().filter(|job| end_of(job).is_none()) {
         let name = job["metadata"]["name"].as_str().unwrap_or_default();
-        for pod in cluster.list(&format!("{}?labelSelector=job-name%3D{name}", cluster.path("pods"))).await? {
+        let pods = cluster.list(&format!("{}?labelSelector=job-name%3D{name}", cluster.path("pods"))).await?;
+        if is_stuck(job, &pods, Timestamp::now()) {
+            let advice = format!("see `kubectl describe job/{name}`; later ones wait until it ends or is deleted");
+            store
+                .errors
+                .add(CRON_JOB, format!("the backup {name} does not start, and {}: {advice}", last_good(&cron_job)));
+        }
+        for pod in pods {
             store.add_trouble(&pod, false);
             if let Some(obstacle) = obstacle(name, &pod) {
                 store.errors.add(CRON_JOB, obstacle);
@@ -37,10 +47,24 @@ fn last_failure(cron_job: &Value, jobs: &[Value]) -> Option<String> {
     let ended = jobs.iter().filter_map(|job| Some((job, end_of(job)?)));
     let (job, end) = ended.max_by_key(|(job, _)| job["metadata"]["creationTimestamp"].as_str())?;
     let (name, why) = (job["metadata"]["name"].as_str()?, end["message"].as_str().unwrap_or_default());
-    let last_good = cron_job["status"]["lastSuccessfulTime"].as_str();
-    let last_good = last_good.map_or("none has succeeded".to_owned(), |time| format!("the last good one is of {time}"));
-    (end["type"] != "Complete")
-        .then(|| format!("the backup {name} has failed ({why}), and {last_good}: see store.backups.volume"))
+    let advice = match end["type"].as_str()? {
+        "Complete" => return None,
+        "Failed" => "see store.backups.volume",
+        _ => "if its node is down, delete that Job, since later ones wait for it",
+    };
+    Some(format!("the backup {name} has failed ({why}), and {}: {advice}", last_good(cron_job)))
+}
+
+fn last_good(cron_job: &Value) -> String {
+    let time = cron_job["status"]["lastSuccessfulTime"].as_str();
+    time.map_or("none has succeeded".to_owned(), |time| format!("the last good one is of {time}"))
+}
+
+/// Whether its pod is refused, as by a quota, or does not get its volume.
+fn is_stuck(job: &Value, pods: &[Value], now: Timestamp) -> bool {
+    let created = job["metadata"]["creationTimestamp"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
+    let is_late = created.is_some_and(|created| now.duration_since(created) > STARTS_WITHIN);
+    is_late && pods.iter().all(|pod| pod["status"]["phase"] == "Pending")
 }
 
 /// A Job fails only after many attempts, or half an hour.
@@ -82,6 +106,16 @@ mod tests {
         }
         let refusal = json!({"reason": "Unschedulable", "message": "persistentvolumeclaim not found"});
         assert!(said(json!({"conditions": [refusal]})).unwrap().contains("persistentvolumeclaim not found"));
+    }
+
+    /// Regression: a quota refused each pod, and the status was OK.
+    #[test]
+    fn a_backup_that_has_not_started_after_minutes_is_stuck() {
+        let job = json!({"metadata": {"creationTimestamp": "2027-01-01T12:00:00Z"}});
+        let [soon, late] = ["2027-01-01T12:01:00Z", "2027-01-01T12:03:00Z"].map(|time| time.parse().unwrap());
+        let pod = |phase| [json!({"status": {"phase": phase}})];
+        assert!(is_stuck(&job, &[], late) && is_stuck(&job, &pod("Pending"), late));
+        assert!(!is_stuck(&job, &[], soon) && !is_stuck(&job, &pod("Running"), late));
     }
 
     /// Regression: every backup failed, and the status was OK.

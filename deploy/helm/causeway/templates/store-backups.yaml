@@ -10,10 +10,11 @@ kind: CronJob
 metadata: {{- include "causeway.metadata" (list . "causeway-store-backup") | nindent 2 }}
 spec:
   schedule: {{ quote $backups.schedule }}
-  # A Job whose node has died never ends.
-  concurrencyPolicy: Replace
+  # With Replace, a Job that cannot succeed would be gone before anything shows that it has failed.
+  concurrencyPolicy: Forbid
   jobTemplate:
     spec:
+      # One that hangs would hold up all later ones.
       activeDeadlineSeconds: 1800
       template:
         spec:

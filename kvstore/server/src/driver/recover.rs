@@ -55,6 +55,8 @@ pub struct StoredMember {
     /// Their names. One that has never started has an empty one.
     pub other_members: Vec<String>,
     pub is_removed: bool,
+    /// It would lead without any other member.
+    pub is_only_voter: bool,
 }
 
 /// Why a data directory cannot be used.
@@ -184,6 +186,7 @@ pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
         revision: state.store.revision(),
         log_end: (state.applied_term, state.applied),
         other_members: others.map(|member| member.name.clone()).collect(),
+        is_only_voter: state.members.voters().all(|voter| voter == state.member),
         is_removed: state.members.removed.contains(&state.member),
     })
 }

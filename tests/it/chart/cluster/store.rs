@@ -152,8 +152,12 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         cordon(false)?;
         cluster.install(users::PER_NODE)?;
         pods.clear();
+        let image = folder.path().join("image");
+        testbed::run(b.netns, &["cp", "-a", &b.data().to_string_lossy(), &image.to_string_lossy()])?;
         let mut pods = machines.iter().map(Machine::start_store).collect::<Result<Vec<_>>>()?;
         placer = c.start_placer()?;
+        has_voters(cluster, &[a, b, c])?;
+        disks::a_disk_from_when_it_was_alone_waits(cluster, [a, b, c], &mut pods, &image).context("an early image")?;
         let before = has_voters(cluster, &[a, b, c])?.to_string();
         ensure!(!a.kvstore("member list")?.contains(":12390"), "a member is listed with the former port");
         ensure!(!takes(cluster, FIRST_PORT)?, "the first new pod would not find the others");

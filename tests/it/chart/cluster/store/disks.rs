@@ -1,5 +1,7 @@
 //! The record or a disk is lost or old, and the store goes on from the latest data. Each machine has a voter before and after.
 
+use std::path::Path;
+
 use anyhow::{Result, ensure};
 use testbed::wait_until;
 
@@ -64,4 +66,27 @@ pub(super) fn unusable_data_is_replaced(cluster: &Cluster, all: [&Machine; 3], p
         a.kvstore(&format!("get {key}"))?;
     }
     Ok(())
+}
+
+/// Regression: it served alone, and the placer dropped the two that had the later writes. `image` is of the second machine as the only voter.
+pub(super) fn a_disk_from_when_it_was_alone_waits(
+    cluster: &Cluster,
+    all: [&Machine; 3],
+    pods: &mut [Vec<Pod>],
+    image: &Path,
+) -> Result<()> {
+    let [a, b, c] = all;
+    a.kvstore("set --key after-the-image --value kept")?;
+    pods.iter_mut().for_each(Vec::clear);
+    std::fs::remove_dir_all(b.data())?;
+    std::fs::rename(image, b.data())?;
+    pods[1] = b.start_store()?;
+    wait_until("its pod reports the disk", SETTLE, || {
+        let now = members(cluster)?;
+        ensure!(now[b.name]["disk"].is_object() && [a, c].iter().all(|it| now[it.name]["role"] == "voter"), "{now}");
+        Ok(())
+    })?;
+    (pods[0], pods[2]) = (a.start_store()?, c.start_store()?);
+    has_voters(cluster, &all)?;
+    b.kvstore("get after-the-image").map(drop)
 }

@@ -39,6 +39,10 @@ pub(super) fn is_alone(data: &Path) -> bool {
     kvstore_server::inspect(data).is_ok_and(|stored| stored.other_members.is_empty())
 }
 
+pub(super) fn is_only_voter(data: &Path) -> bool {
+    kvstore_server::inspect(data).is_ok_and(|stored| stored.is_only_voter)
+}
+
 pub(super) fn is_damaged(data: &Path) -> bool {
     kvstore_server::inspect(data).is_err_and(|error| error.is_damage())
 }

@@ -70,8 +70,14 @@ impl Restore {
     /// The directory gets its name at one stroke, since an earlier snapshot may have been accepted.
     fn stage(&self) -> Result<()> {
         let (target, unfinished) = (staged(&self.data_dir), self.data_dir.with_extension("restoring"));
-        let mut file = PrivateFile::create_beside(&target).context("create a file for the snapshot")?;
-        let received = io::copy(&mut io::stdin().take(self.bytes), &mut file).context("receive the snapshot")?;
+        let mut input = io::stdin().take(self.bytes);
+        let mut receive = || {
+            let mut file = PrivateFile::create_beside(&target).context("create a file for the snapshot")?;
+            let received = io::copy(&mut input, &mut file).context("receive the snapshot")?;
+            anyhow::Ok((file, received))
+        };
+        // The sender hears of an error only after it has sent all.
+        let (file, received) = receive().inspect_err(|_| drop(io::copy(&mut input, &mut io::sink())))?;
         ensure!(received == self.bytes, "only {received} of {} bytes have arrived", self.bytes);
         self.cluster_name.iter().try_for_each(|own| check_origin(file.path(), own))?;
         files::remove(&unfinished)?;

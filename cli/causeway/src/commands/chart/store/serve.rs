@@ -15,7 +15,7 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
 use super::membership::url;
-use super::record::{Loss, Member, Members, Origin, Record, Snapshot};
+use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
 use super::standing::{Data, Standing};
 use super::{disk, own_address, restore};
 use crate::commands::chart::Object;
@@ -99,7 +99,11 @@ impl Serve {
 
     async fn wait_for_start(&self, connection: &Connection, resumed: Option<Start>, is_damaged: bool) -> Start {
         if let Some(start) = resumed {
-            return start;
+            // A pod also outlives a reboot, for which the disk may have been put back.
+            let record = tokio::time::timeout(2 * EVERY, self.read(connection)).await;
+            if !record.is_ok_and(|record| record.is_ok_and(|record| self.is_outgrown(&record.members))) {
+                return start;
+            }
         }
         let mut said = String::new();
         loop {
@@ -125,7 +129,10 @@ impl Serve {
             Some(address) => address,
             None => own_address::find(connection, &self.node_name).await?,
         };
-        let data = tokio::task::block_in_place(|| self.data(own, is_damaged))?;
+        let data = match tokio::task::block_in_place(|| self.data(own, is_damaged))? {
+            Data::Own if own.loss.is_none() && self.is_outgrown(&record.members) => Data::Outgrown,
+            data => data,
+        };
         match Standing::of(own, data, address, has_others) {
             Standing::ReplacesOthers => own.snapshot = Some(Snapshot::InPlace),
             Standing::Lost => disk::report(&self.data_dir, own).await,
@@ -172,6 +179,12 @@ impl Serve {
         let is_restored =
             recorded.snapshot == Some(Snapshot::InPlace) || (recorded.loss.is_none() && disk::is_alone(dir));
         Ok(if is_restored { Data::Restored } else { Data::Foreign })
+    }
+
+    fn is_outgrown(&self, members: &Members) -> bool {
+        let mut others = members.iter().filter(|(node, _)| **node != self.node_name);
+        others.any(|(_, other)| other.role == Some(Role::Voter))
+            && tokio::task::block_in_place(|| disk::is_only_voter(&self.data_dir))
     }
 
     /// Leaves in the data directory only what a new member may start from.

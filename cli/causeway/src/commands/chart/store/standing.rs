@@ -14,6 +14,8 @@ pub(super) enum Data {
     Retired,
     Damaged,
     Own,
+    /// Its own, from before the record's other voters had their votes. It would lead without them.
+    Outgrown,
     /// A copy of another member's, which must not overrule the store.
     Foreign,
     /// Somebody has restored a snapshot in its place.
@@ -35,7 +37,7 @@ impl Standing {
         match data {
             Data::Restored if has_others => Self::ReplacesOthers,
             _ if has_moved || recorded.loss.is_some() => Self::Lost,
-            Data::Retired | Data::Damaged | Data::Foreign => Self::Lost,
+            Data::Retired | Data::Damaged | Data::Outgrown | Data::Foreign => Self::Lost,
             Data::Earlier | Data::Missing if recorded.role.is_some() => Self::Lost,
             Data::Earlier | Data::Missing | Data::Own | Data::Restored => Self::Runs,
         }
@@ -62,6 +64,7 @@ mod tests {
             (&voter, Data::Earlier, here, true, Standing::Lost),
             (&voter, Data::Missing, here, false, Standing::Lost),
             (&voter, Data::Damaged, here, true, Standing::Lost),
+            (&voter, Data::Outgrown, here, true, Standing::Lost),
             (&voter, Data::Foreign, here, true, Standing::Lost),
             (&voter, Data::Restored, there, true, Standing::ReplacesOthers),
             (&voter, Data::Restored, here, false, Standing::Runs),

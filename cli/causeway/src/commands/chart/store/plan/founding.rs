@@ -87,10 +87,20 @@ impl Plan<'_> {
                  /var/lib/causeway-store there"
             ));
         }
-        let (node, founder) = next.first_key_value().filter(|_| next.len() == 1)?;
-        let is_new = self.members.get(node).is_none_or(|before| before.instance != founder.instance);
+        let is_founded = |(name, member): &(&String, &Member)| {
+            member.is_founder() && self.members.get(*name).is_none_or(|before| before.instance != member.instance)
+        };
+        let Some((node, founder)) = next.iter().find(is_founded) else {
+            let planned = self.next();
+            let (node, _) =
+                planned.iter().find(|(name, it)| it.role == Some(Role::Voter) && !next.contains_key(*name))?;
+            return Some(format!(
+                "the store no longer had its member on {node}. If nobody has removed that, the others have come back with older \
+                 disks, and writes may be missing"
+            ));
+        };
         let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
-        if !is_new || voters == 0 {
+        if voters == 0 {
             return None;
         }
         let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();

@@ -339,6 +339,12 @@ fn the_writes_of_a_member_that_was_ahead_are_not_lost_in_silence() {
     let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.next()));
     assert!(loss("a voter #5, b voter #5, c voter wiped ahead #9").unwrap().contains("only c had"));
     assert_eq!(loss("a voter #5, b voter #5, c voter wiped #3"), None);
+    let without_c = with_plan(3, "a voter, b voter, c voter", |plan| {
+        let mut listed = plan.next();
+        listed.remove("c");
+        plan.loss_by(&listed)
+    });
+    assert!(without_c.unwrap().contains("no longer had its member on c"));
 }
 
 /// Regression: a member stayed on its worker after `store.useWorkers` was turned off.
