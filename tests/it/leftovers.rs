@@ -19,7 +19,7 @@ use crate::child::Child;
 fn nothing_is_left_behind_after_any_end_of_a_run() {
     let Some(_machine) = crate::lock_machine("leftovers") else { return };
     let _strangers = Strangers::move_in().unwrap();
-    let before = Machine::look().unwrap();
+    let before = Machine::at_rest().unwrap();
     for (name, end) in [
         ("a whole run beside an installed one", whole as fn(&Path) -> Result<()>),
         ("a panic", panic),
@@ -61,6 +61,15 @@ impl Drop for Strangers {
 struct Machine(BTreeSet<String>);
 
 impl Machine {
+    /// The kernel may still be freeing the programs of the test before this one.
+    fn at_rest() -> Result<Self> {
+        wait_until("the machine is at rest", Duration::from_secs(30), || {
+            let first = Self::look()?;
+            std::thread::sleep(Duration::from_secs(2));
+            first.compare().map(|()| first)
+        })
+    }
+
     fn look() -> Result<Self> {
         let mut found = BTreeSet::new();
         for entry in fs::read_dir(netlink::NETNS_DIR).into_iter().flatten().flatten() {

@@ -64,14 +64,17 @@ impl Schedule {
             noted.note_backup(error.map(|error| format!("{}: {error}", path.display())));
             error.inspect(|error| tracing::error!(%error, dir = %path.display(), "no snapshot can be saved"));
         };
-        report(dir.prepare().err().as_ref());
+        let mut prepared = dir.prepare();
+        report(prepared.as_ref().err());
         // A store that restarts more often than that must make its backups too.
         let mut pause = dir.age_of_newest().map_or(every.min(SOON), |age| every.saturating_sub(age));
         let (stop, stopped) = mpsc::channel();
         let thread = std::thread::Builder::new().name("store-backups".to_owned()).spawn(move || {
             while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
+                // A directory that vanishes later is not made again: its volume may be unmounted.
+                prepared = prepared.or_else(|_| dir.prepare());
                 // Old snapshots are removed only after a new one was saved.
-                let taken = dir.create().and_then(|()| dir.take(&handle));
+                let taken = dir.take(&handle);
                 report(taken.as_ref().err());
                 pause = if taken.is_ok() { every } else { every.min(SOON) };
                 if let Ok(path) = taken {
@@ -101,7 +104,12 @@ impl BackupDir {
     /// # Errors
     /// When the directory cannot be made or changed.
     pub fn prepare(&self) -> std::io::Result<()> {
-        self.create()?;
+        if let Some(above) = self.path.parent() {
+            fs::create_dir_all(above)?;
+        }
+        if !self.path.is_dir() {
+            fs::DirBuilder::new().mode(0o700).create(&self.path)?;
+        }
         for entry in fs::read_dir(&self.path)? {
             let entry = entry?;
             let name = entry.file_name();
@@ -119,13 +127,6 @@ impl BackupDir {
             }
         }
         Ok(())
-    }
-
-    fn create(&self) -> std::io::Result<()> {
-        if let Some(above) = self.path.parent() {
-            fs::create_dir_all(above)?;
-        }
-        if self.path.is_dir() { Ok(()) } else { fs::DirBuilder::new().mode(0o700).create(&self.path) }
     }
 
     /// Those from a clock that was ahead do not count.

@@ -60,6 +60,16 @@ impl Platform {
             _ if problem.ends_with("which reaches others") => {
                 "nft list ruleset    # on both machines: each member must reach the peer port of each other one".to_owned()
             }
+            _ if problem.contains("the alarm CORRUPT: replace") => {
+                "causeway kvstore member remove ID    # with the ID above; a server then comes back by `causeway join ADDRESS TOKEN --server`"
+                    .to_owned()
+            }
+            _ if problem.contains("cannot save its backups") => {
+                "df -h DIR    # on that machine, for the directory above; the store tries again each minute".to_owned()
+            }
+            _ if problem.contains("cannot ask them") => {
+                "date    # on this host: its certificate must be valid by its own clock".to_owned()
+            }
             _ if problem.contains("for the alarm") => {
                 "causeway kvstore alarm list    # on a server; for NOSPACE make room and run `causeway kvstore alarm disarm`, for \
                  CORRUPT replace that member"
