@@ -159,7 +159,7 @@ fn a_removed_server_recovers(hosts: &Hosts) -> Result<()> {
     a2.run("causeway kvstore set --key k --value kept; causeway kvstore member remove a3")?;
     says(a3, "cat /var/lib/causeway/store-members", |members| !members.contains("\nhttps://192.168.50.33"))?;
     hosts.host("a1")?.lose()?;
-    says(a2, "causeway kvstore snapshot save /mnt/store.snapshot", |said| said.contains("this member has no leader"))?;
+    says(a2, "causeway kvstore snapshot save /mnt/store.snapshot", |said| said.contains("that has no leader"))?;
     a2.lose()?;
     a3.run("causeway recover --snapshot /mnt/store.snapshot --wait 1m; causeway kvstore get k")?;
     says(a3, "causeway status | grep ^KVStore || true", |line| line.contains("Ok"))
