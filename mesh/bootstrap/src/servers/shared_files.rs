@@ -20,6 +20,7 @@ use crate::hosts::{self, Hosts};
 
 /// Files of `pki/`. The last one is this module's own.
 pub(super) const NAMES: [&str; 4] = [HOSTS, JOIN_SECRET, super::SECRET, SEEN];
+const SHARED: [&str; 3] = [HOSTS, JOIN_SECRET, super::SECRET];
 const HOSTS: &str = "hosts";
 const JOIN_SECRET: &str = "join-secret";
 const SEEN: &str = "shared.json";
@@ -89,21 +90,35 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
     }
     hosts::locked(pki, || {
         // A command has changed a file meanwhile: the next call merges that.
-        if next == seen || read(pki)?.1 != local {
-            return Ok(());
-        }
-        for (name, text) in next.files.iter().filter(|(name, text)| local.get(*name).is_some_and(|own| own != *text)) {
-            files::write(&pki.join(name), text, files::PRIVATE)?;
-        }
-        files::write(&pki.join(SEEN), &serde_json::to_string(&next)?, files::PRIVATE)
+        if read(pki)?.1 == local { write(pki, &seen, &local, &next) } else { Ok(()) }
     })
 }
 
+/// The version that was seen last, and this server's files. One that is lost is left out, so it is no change for the others.
 fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
-    let read = |name: &&str| Ok(((*name).to_owned(), files::read(&pki.join(name))?.unwrap_or_default()));
-    let mut local: BTreeMap<_, _> = NAMES.iter().map(read).collect::<Result<_>>()?;
-    let seen = local.remove(SEEN).and_then(|text| serde_json::from_str(&text).ok());
+    let mut local = BTreeMap::new();
+    for name in SHARED {
+        // No command empties a secret, but the last host's line may be deleted.
+        if let Some(text) = files::read(&pki.join(name))?.filter(|text| name == HOSTS || !text.trim().is_empty()) {
+            local.insert(name.to_owned(), text);
+        }
+    }
+    let seen = files::read(&pki.join(SEEN))?.and_then(|text| serde_json::from_str(&text).ok());
     Ok((seen.unwrap_or_default(), local))
+}
+
+/// Writes the files of `next` that differ from this server's, or are lost here.
+fn write(pki: &Path, seen: &Version, local: &BTreeMap<String, String>, next: &Version) -> Result<()> {
+    for name in SHARED {
+        let own = local.get(name).map_or("", String::as_str);
+        if let Some(text) = next.files.get(name).filter(|text| *text != own) {
+            files::write(&pki.join(name), text, files::PRIVATE)?;
+        }
+    }
+    if next == seen {
+        return Ok(());
+    }
+    files::write(&pki.join(SEEN), &serde_json::to_string(next)?, files::PRIVATE)
 }
 
 /// The newer of `seen` and `stored`, with what has changed here since `seen`.
@@ -213,6 +228,21 @@ mod tests {
         let (merged, expected) =
             (merge(&seen, &local.files, &stored, NOW).unwrap(), version(6, "a\nb revoked\nd\ne", "new"));
         assert_eq!((merged.number, merged.files), (expected.number, expected.files));
+    }
+
+    /// Regression: all servers took it for a change, so no token was valid and every host lost its user.
+    #[test]
+    fn a_lost_file_comes_back_and_changes_nothing_for_the_others() {
+        let pki = tempfile::tempdir().unwrap();
+        let shared = Version { lineage: vec![1], ..version(4, "a\nb revoked", "secret") };
+        std::fs::write(pki.path().join(SEEN), serde_json::to_string(&shared).unwrap()).unwrap();
+        std::fs::write(pki.path().join(JOIN_SECRET), "").unwrap();
+
+        let (seen, local) = read(pki.path()).unwrap();
+        let next = merge(&seen, &local, &shared, NOW).unwrap();
+        assert!(next == shared);
+        write(pki.path(), &seen, &local, &next).unwrap();
+        assert_eq!(read(pki.path()).unwrap().1, shared.files);
     }
 
     #[test]
