@@ -81,7 +81,10 @@ pub(super) fn the_replies_of_a_gateway_are_covered(cluster: &Cluster, ipv6: bool
         Ok(())
     })?;
     let (node, family) = (&cluster.nodes[0], if ipv6 { "ip6" } else { "ip" });
-    let rule = format!("iifname eth0 {family} saddr {} {family} daddr {} counter;", to.ip(), near.ip(ipv6));
+    // The host outside still answers the node itself for a connection that began before the policy held.
+    let mac = gateway.run("ip -brief link show eth0 | awk '{ print $3 }'")?;
+    let from_gateway = format!("iifname eth0 ether saddr {}", mac.trim());
+    let rule = format!("{from_gateway} {family} saddr {} {family} daddr {} counter;", to.ip(), near.ip(ipv6));
     node.run(&format!("nft 'table inet seen {{ chain in {{ type filter hook prerouting priority 0; {rule} }}; }}'"))?;
     // The host outside learns the smaller MTU from its first large answer.
     wait_until("large datagrams are answered", SETTLE * 2, || near.exchange(to))?;
