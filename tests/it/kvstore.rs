@@ -144,7 +144,16 @@ fn a_snapshot_begins_a_new_cluster_with_later_revisions() {
     let status = store.run(&["status"]);
     assert!(status.contains("version 3.6.16") && status.contains("revision 51"), "{status}");
     assert!(store.run(&["alarm", "list"]).is_empty());
+    let offline = path("offline");
+    let save_from = |dir: &str| {
+        let from = format!("--data-dir={}", path(dir).display());
+        ["kvstore", "snapshot", "save", offline.to_str().unwrap(), &from].map(str::to_owned)
+    };
+    assert!(refused(&save_from("data").each_ref().map(String::as_str)).contains("a member runs on"));
     drop(store);
+    assert!(refused(&save_from("mistyped").each_ref().map(String::as_str)).contains("has no data of a member"));
+    assert!(!path("mistyped").exists() && !offline.exists());
+    assert!(told(&save_from("data").each_ref().map(String::as_str)).contains("revision 51, 50 keys"));
 
     let file = file.to_str().unwrap();
     assert!(told(&["kvstore", "snapshot", "status", file]).contains("revision 51"));

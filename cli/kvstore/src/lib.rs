@@ -135,6 +135,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
     let command = match args.command {
         Command::Serve(args) => return serve::run(*args).await,
         Command::Migrate(args) => return migrate::run(args).await,
+        Command::Snapshot(snapshot::Command::Save { file, data_dir: Some(data_dir), .. }) => {
+            return snapshot::save_of_stopped(&data_dir, &file).await;
+        }
         Command::Snapshot(command) if command.is_on_kubernetes()? => {
             let names_store = !args.kvstore_opt.is_empty() || args.cacert.is_some() || args.cert.is_some();
             if names_store || args.login.user()?.is_some() {

@@ -11,7 +11,7 @@ use cli_support::kubernetes::Options as Kubernetes;
 use cli_support::output::print;
 use kvstore_server::FormerMembers;
 use kvstore_server::private_file::PrivateFile;
-use kvstore_server::snapshot::{Restore, Summary, restore, summary};
+use kvstore_server::snapshot::{Restore, Summary, restore, save_stopped, summary};
 
 const WITHOUT_LEADER: &str =
     "warning: the snapshot is of a member that has no leader, so another one may have later writes";
@@ -20,10 +20,13 @@ const ON_KUBERNETES: [&str; 2] = ["context", "kubeconfig"];
 
 #[derive(clap::Subcommand)]
 pub(crate) enum Command {
-    /// Save a snapshot of a running store, and check it; etcdutl can restore the file, too
+    /// Save a snapshot of the store, and check it; etcdutl can restore the file, too
     Save {
         /// Snapshot file, or - for standard output, which is not checked
         file: PathBuf,
+        /// Take it from the data of a member that does not run, such as what a recovery has set aside
+        #[arg(long, conflicts_with_all = ON_KUBERNETES)]
+        data_dir: Option<PathBuf>,
         #[command(flatten)]
         kubernetes: Kubernetes,
     },
@@ -97,7 +100,7 @@ pub(crate) async fn save(
 
 pub(crate) async fn on_kubernetes(command: Command) -> Result<ExitCode> {
     match command {
-        Command::Save { file, kubernetes } => {
+        Command::Save { file, kubernetes, .. } => {
             let cluster = kubernetes.cluster().await?;
             save_by(&file, async |mut to| kubernetes::receive(&cluster, &mut to).await).await
         }
@@ -106,6 +109,10 @@ pub(crate) async fn on_kubernetes(command: Command) -> Result<ExitCode> {
         }
         Command::Status { .. } => offline(command),
     }
+}
+
+pub(crate) async fn save_of_stopped(data_dir: &Path, file: &Path) -> Result<ExitCode> {
+    save_by(file, async |to| Ok(tokio::task::block_in_place(|| save_stopped(data_dir, to))?)).await
 }
 
 /// Saves what `receive` writes, and deletes it if it is incomplete.
@@ -161,7 +168,7 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
             } else {
                 eprintln!(
                     "note: if it starts at the peer URL of a former member, the other members stop, and their later writes are lost. \
-                     Those of etcd, or of a snapshot of 0.3.0 or before, go on: stop them first"
+                     If etcd or a release up to 0.3.0 has saved the snapshot, stop the other members first"
                 );
             }
             done

@@ -48,7 +48,7 @@ pub use compaction::AutoCompaction;
 pub(crate) use handle::Handle;
 pub(crate) use inbox::SnapshotInbox;
 pub(crate) use mailbox::Mailbox;
-pub(crate) use recover::{NewMember, Recovered, Setup, recover, save};
+pub(crate) use recover::{NewMember, Recovered, Setup, recover, save, stored_state};
 pub use recover::{
     RecoverError, StoredMember, force_new_cluster, has_member, has_writes_that_others_lack, inspect, is_retired,
     stored_member_id,

@@ -18,8 +18,15 @@ mod rows;
 #[cfg(test)]
 mod tests;
 
+use std::io::{self, Write};
+
+use bytes::Bytes;
 use prost::Message;
 
+use crate::{
+    core::{SnapshotMeta, state::State},
+    pb::etcdserverpb::Member,
+};
 pub(crate) use figures::figures;
 pub(crate) use load::load;
 pub(crate) use plan::Plan;
@@ -55,4 +62,19 @@ struct LeaseRow {
     id: i64,
     #[prost(int64, tag = "2")]
     ttl_secs: i64,
+}
+
+/// Writes the database of a state that does not change meanwhile.
+pub(crate) fn write<W: Write>(state: &State, member: &Member, to: W) -> io::Result<W> {
+    const KEYS_AT_ONCE: usize = 1_000;
+    let meta = SnapshotMeta::of(state);
+    let mut places = Vec::new();
+    let mut next = Some(Bytes::from_static(&[0]));
+    while let Some(start) = next {
+        next = state.store.places(&start, meta.revisions(), KEYS_AT_ONCE, &mut places);
+    }
+    Plan::new(&meta, member, places).write(to, |places, buf| {
+        places.iter().for_each(|place| state.store.record(place, buf));
+        Ok(())
+    })
 }

@@ -1,5 +1,5 @@
-//! Reads snapshot files without a running store: shows what one contains, and restores a new member from it. Formats:
-//! etcd's database, written by etcd or by us, and the frames of our earlier releases.
+//! Snapshot files without a running store: shows what one contains, restores a new member from it, and saves that of a stopped
+//! member. Formats: etcd's database, written by etcd or by us, and the frames of our earlier releases.
 
 mod source;
 #[cfg(test)]
@@ -7,6 +7,7 @@ mod tests;
 
 use std::{
     collections::BTreeSet,
+    io,
     ops::ControlFlow,
     path::{Path, PathBuf},
     sync::Arc,
@@ -18,10 +19,11 @@ use crate::{
         span::Span,
         state::{State, Write},
     },
-    disk::{DataDir, DiskError, Identity, RealFiles, Recovered, Vote, WalOptions},
-    driver::save,
+    disk::{DataDir, DiskError, Hashing, Identity, RealFiles, Recovered, Vote, WalOptions},
+    driver::{RecoverError, save, stored_state},
+    etcd_file,
     identity::identity,
-    pb::etcdserverpb::PutRequest,
+    pb::etcdserverpb::{Member, PutRequest},
 };
 use source::{Checksum, Source};
 
@@ -69,6 +71,10 @@ pub enum SnapshotError {
     Taken(PathBuf),
     #[error("revision {revision} of the snapshot cannot be raised by {by}")]
     Bump { revision: i64, by: i64 },
+    #[error("{0} has no data of a member: give the directory that has `wal`")]
+    NoMember(PathBuf),
+    #[error("a member runs on {0}: leave out --data-dir, or stop it")]
+    Running(PathBuf),
 }
 
 /// Verifies the whole snapshot and returns its summary.
@@ -96,6 +102,28 @@ pub fn keys(path: &Path, prefix: &str) -> Result<Vec<String>, SnapshotError> {
         ControlFlow::Continue(())
     });
     Ok(keys)
+}
+
+/// Writes a snapshot of a member that does not run, which may have stopped for good. It has all of that member's log, and so perhaps
+/// writes that were never acknowledged.
+///
+/// # Errors
+/// When the directory is in use, damaged or without a member, or the snapshot cannot be written.
+pub fn save_stopped(data_dir: &Path, to: impl io::Write) -> Result<(), SnapshotError> {
+    let state = stored_state(data_dir).map_err(|error| match error {
+        RecoverError::NothingToKeep => SnapshotError::NoMember(data_dir.to_owned()),
+        RecoverError::Locked(_) => SnapshotError::Running(data_dir.to_owned()),
+        error => SnapshotError::Disk(Box::new(error)),
+    })?;
+    let own = state.members.rows.iter().find(|member| member.id == state.member);
+    let name = own.map_or("default", |own| &own.name).to_owned();
+    let member = Member { id: state.member, name, ..Member::default() };
+    let write = || {
+        let (mut to, digest) = etcd_file::write(&state, &member, Hashing::new(io::BufWriter::new(to)))?.finish();
+        io::Write::write_all(&mut to, &digest)?;
+        io::Write::flush(&mut to)
+    };
+    write().map_err(|error| SnapshotError::Disk(Box::new(error)))
 }
 
 /// Creates the data directory of a new cluster with the snapshot's contents. Nothing is written before the whole

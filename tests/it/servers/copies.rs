@@ -121,5 +121,11 @@ pub(super) fn the_last_copy_of_a_write_is_given_up_only_by_force(hosts: &Hosts) 
         refuses(a1, command, "nothing is changed: this server has acknowledged writes")?;
     }
     a1.run(&format!("{join} --force"))?;
-    has_voters(a1, &["a1", "a2", "a3"])
+    has_voters(a1, &["a1", "a2", "a3"])?;
+    // What was given up can still be read.
+    a1.run(
+        "aside=$(ls -d /var/lib/causeway-store/before-* | tail -1)
+         causeway kvstore snapshot save /mnt/aside.snapshot --data-dir $aside; grep -q forgotten /mnt/aside.snapshot",
+    )
+    .map(drop)
 }

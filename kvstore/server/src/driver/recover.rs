@@ -191,6 +191,15 @@ pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
     })
 }
 
+/// The state of a member that does not run, with all of its log.
+pub(crate) fn stored_state(data_dir: &Path) -> Result<State, RecoverError> {
+    // Opening would make a data directory of any other.
+    if !data_dir.join("wal").is_dir() {
+        return Err(RecoverError::NothingToKeep);
+    }
+    open_stopped(data_dir).map(|(_, stored)| stored.state)
+}
+
 /// Whether a directory has the data of a member that may run. That member may be running.
 ///
 /// # Errors
