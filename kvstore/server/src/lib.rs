@@ -38,6 +38,7 @@ mod version;
 
 pub use backups::{BackupDir, Backups};
 pub use config::{Config, PeerTls, Replication, TlsSource, peer_address};
+pub use core::raft_log::LogEnd;
 pub use driver::{
     AutoCompaction, RecoverError, Stopped, StoredMember, force_new_cluster, has_member, has_writes_that_others_lack,
     inspect, is_retired, stored_member_id,

@@ -158,25 +158,25 @@ impl Recovery {
             tokio::time::sleep(ELECTION).await;
             survey = Survey::take(layout).await?;
         }
-        let Survey { members, silent, obstacle } = survey;
-        let own = members.iter().filter(|member| member.is_own).max_by_key(|member| member.log_end).map(Position::of);
+        let Survey { members, silent, obstacle, .. } = &survey;
+        let own = survey.own_position();
         let kept = match (saved, own) {
             (Some(revision), _) => Position { cluster_id: 0, revision, log_end: None },
             (None, Some(own)) => own,
             (None, None) => stored_position(&data).await?,
         };
-        if let Some(host) = would_go_on(&members) {
+        if let Some(host) = would_go_on(members) {
             bail!(
                 "nothing is changed: this server is no member of the store on {host}, so that would go on as a second one. Run the \
                  command there, or first run `systemctl disable --now causeway-store` on all servers of that store"
             );
         }
         let found = match source {
-            Source::OwnData => objection(&members, Some(kept)),
-            Source::Snapshot(_) => objection(&members, None),
-            Source::Nothing => objection(&members, Some(kept)).or(own_data(own, &data).await),
+            Source::OwnData => objection(&survey, Some(kept)),
+            Source::Snapshot(_) => objection(&survey, None),
+            Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
-        let found = found.or(obstacle).or_else(|| stopped_by_unknown_store(layout, &data));
+        let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
@@ -188,7 +188,7 @@ impl Recovery {
                 silent.join(", ")
             );
         }
-        eprintln!("{}", losses(&members, kept.revision));
+        eprintln!("{}", losses(members, kept.revision));
         if !matches!(source, Source::OwnData) {
             eprintln!(
                 "applied objects that the store then lacks stay in force only on the hosts that have them; once such a host is \

@@ -7,6 +7,13 @@ use raft::{
     eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata},
 };
 
+/// The last entry of a log. Of two logs of one cluster, that with the greater end is the later.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct LogEnd {
+    pub term: u64,
+    pub index: u64,
+}
+
 #[derive(Debug)]
 pub(crate) struct RaftLog {
     /// As it was at the start.

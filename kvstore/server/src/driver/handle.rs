@@ -20,6 +20,7 @@ use super::{
 use crate::{
     core::{
         Answer, Caller, Failure, Request, SecondStore, StreamId, StreamRequest, members::Member, message::Envelope,
+        raft_log::LogEnd,
     },
     edge::Outbox,
     transport::ToPeers,
@@ -138,11 +139,11 @@ impl Handle {
         self.shared_core.lock().core.leader()
     }
 
-    /// Term and index of the last entry.
-    pub(crate) fn log_end(&self) -> (u64, u64) {
+    pub(crate) fn log_end(&self) -> LogEnd {
         let locked = self.shared_core.lock();
         let consensus = locked.core.consensus();
-        (consensus.term_at(consensus.last_index()).unwrap_or_default(), consensus.last_index())
+        let index = consensus.last_index();
+        LogEnd { term: consensus.term_at(index).unwrap_or_default(), index }
     }
 
     pub(crate) fn revision(&self) -> i64 {

@@ -10,7 +10,7 @@ use crate::{
         Core, HAS_OWN_WRITES, Limits, Options, apply_alone,
         checkpoint::{self, CheckpointError, Checkpointer},
         members::Members,
-        raft_log::RaftLog,
+        raft_log::{LogEnd, RaftLog},
         state::State,
     },
     disk::{self, CheckpointWriter, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
@@ -50,8 +50,7 @@ pub struct StoredMember {
     /// That of its cluster, after those which that has replaced.
     pub cluster_ids: Vec<u64>,
     pub revision: i64,
-    /// Term and index of its last entry.
-    pub log_end: (u64, u64),
+    pub log_end: LogEnd,
     /// Their names. One that has never started has an empty one.
     pub other_members: Vec<String>,
     pub is_removed: bool,
@@ -184,7 +183,7 @@ pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
     Ok(StoredMember {
         cluster_ids: state.former_clusters.iter().copied().chain([state.cluster]).collect(),
         revision: state.store.revision(),
-        log_end: (state.applied_term, state.applied),
+        log_end: LogEnd { term: state.applied_term, index: state.applied },
         other_members: others.map(|member| member.name.clone()).collect(),
         is_only_voter: state.members.voters().all(|voter| voter == state.member),
         is_removed: state.members.removed.contains(&state.member),

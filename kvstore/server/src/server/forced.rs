@@ -6,7 +6,7 @@ use std::{fs, io, path::Path};
 
 use crate::{
     config::Config,
-    core::{members::Member, state::State},
+    core::{members::Member, raft_log::LogEnd, state::State},
     driver::RecoverError,
     transport::{Dialer, FormerMembers, View, ask_for_views},
 };
@@ -63,7 +63,8 @@ fn check(state: &State, views: &[(&Member, &View)]) -> Result<(), RecoverError> 
     if let Some((member, _)) = views.iter().find(|(_, view)| is_majority || ![0, state.member].contains(&view.leader)) {
         return Err(RecoverError::StillWorks { member: member.id });
     }
-    match views.iter().find(|(_, view)| view.log_end > Some((state.applied_term, state.applied))) {
+    let own_end = LogEnd { term: state.applied_term, index: state.applied };
+    match views.iter().find(|(_, view)| view.log_end > Some(own_end)) {
         Some((member, _)) => Err(RecoverError::LaterWrites { member: member.id }),
         None => Ok(()),
     }

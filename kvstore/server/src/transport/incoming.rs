@@ -98,7 +98,8 @@ async fn greet(network: &Network, accepted: Accepted) -> io::Result<(Connection,
     let (replaces, leader) = (network.handle.former_clusters().contains(&hello.cluster), network.handle.leader());
     let former = network.former.get().cloned().unwrap_or_default();
     let (recovered_at, former_urls) = (former.recovered_at, former.urls.into_iter().collect());
-    let (revision, (last_term, last_index)) = (network.handle.revision(), network.handle.log_end());
+    let revision = network.handle.revision();
+    let crate::LogEnd { term: last_term, index: last_index } = network.handle.log_end();
     let welcome = Welcome {
         refusal,
         cluster,

@@ -8,7 +8,7 @@ use super::{
     Dialer,
     frames::{Hello, Purpose, Welcome},
 };
-use crate::{config::PeerTls, core::members::Member};
+use crate::{LogEnd, config::PeerTls, core::members::Member};
 
 const ASKING: Duration = Duration::from_secs(3);
 
@@ -19,8 +19,8 @@ pub struct View {
     pub leader: u64,
     /// What it has applied. 0 from 0.3.0.
     pub revision: i64,
-    /// Term and index of its last entry, which it may not have applied. `None` from 0.3.0.
-    pub log_end: Option<(u64, u64)>,
+    /// It may not have applied that entry. `None` from 0.3.0.
+    pub log_end: Option<LogEnd>,
     pub(crate) members: Vec<Member>,
 }
 
@@ -62,6 +62,6 @@ pub(crate) async fn ask_for_members(dialer: &Dialer, url: &str) -> io::Result<(u
 async fn ask_for_view(dialer: &Dialer, url: &str) -> io::Result<View> {
     let (_, Welcome { cluster, leader, revision, members, last_term, last_index, .. }) =
         dialer.connect(url, &Hello::new(Purpose::Members)).await?;
-    let log_end = (last_index > 0).then_some((last_term, last_index));
+    let log_end = (last_index > 0).then_some(LogEnd { term: last_term, index: last_index });
     Ok(View { cluster, leader, revision, log_end, members })
 }

@@ -49,8 +49,6 @@ pub struct Answering {
     pub knows_this_server: bool,
     /// How many members of its store vote.
     pub voters: usize,
-    /// Term and index of its last entry, which it may not have applied. Only its peer port tells.
-    pub log_end: Option<(u64, u64)>,
 }
 
 /// What the data directory of a returning server has.
@@ -126,7 +124,6 @@ pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
                 has_leader: status.leader() != 0,
                 knows_this_server,
                 voters,
-                log_end: None,
             })
         }));
     }

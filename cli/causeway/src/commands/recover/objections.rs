@@ -1,22 +1,21 @@
 //! Judges a recovery by what the members have answered.
 
 use bootstrap::Answering;
+use kvstore_server::LogEnd;
 
-/// What this server's member has.
+use super::survey::Survey;
+
+/// What a member has.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Position {
     pub(super) cluster_id: u64,
     pub(super) revision: i64,
-    pub(super) log_end: Option<(u64, u64)>,
+    pub(super) log_end: Option<LogEnd>,
 }
 
 impl Position {
-    pub(super) fn of(member: &Answering) -> Self {
-        Self { cluster_id: member.cluster_id, revision: member.revision, log_end: member.log_end }
-    }
-
     /// As in an election, where that can be told: a member without a leader has not applied the end of its log.
-    fn is_behind(&self, other: &Answering) -> bool {
+    fn is_behind(&self, other: &Self) -> bool {
         match (self.log_end, other.log_end) {
             (Some(own), Some(theirs)) if self.cluster_id == other.cluster_id => own < theirs,
             _ => self.revision < other.revision,
@@ -37,7 +36,8 @@ pub(super) fn would_go_on(members: &[Answering]) -> Option<&str> {
 }
 
 /// Why this is the wrong moment or the wrong server. `own` is `None` for a snapshot, which is meant to be older.
-pub(super) fn objection(members: &[Answering], own: Option<Position>) -> Option<String> {
+pub(super) fn objection(survey: &Survey, own: Option<Position>) -> Option<String> {
+    let members = &survey.members;
     let others = || members.iter().filter(|member| !member.is_own);
     if let Some(working) = others().find(|member| member.has_leader) {
         return Some(format!(
@@ -56,8 +56,8 @@ pub(super) fn objection(members: &[Answering], own: Option<Position>) -> Option<
         return Some("the store works, and the snapshot would take the place of its data".to_owned());
     }
     let own = own?;
-    let furthest =
-        others().filter(|member| own.is_behind(member)).max_by_key(|member| (member.log_end, member.revision))?;
+    let later = others().filter(|member| own.is_behind(&survey.position_of(member)));
+    let furthest = later.max_by_key(|member| (survey.log_ends.get(&member.host), member.revision))?;
     Some(format!(
         "the member at {} has revision {}, and later writes than this one with revision {}: run the command there",
         furthest.host, furthest.revision, own.revision
@@ -87,17 +87,22 @@ mod tests {
             has_leader,
             knows_this_server: true,
             voters: 1,
-            log_end: None,
         }
     }
 
-    const AT_5: Option<Position> = Some(Position { cluster_id: 7, revision: 5, log_end: Some((2, 40)) });
+    fn of(members: &[Answering]) -> Survey {
+        Survey { members: members.to_vec(), ..Survey::default() }
+    }
+
+    const AT_5: Option<Position> =
+        Some(Position { cluster_id: 7, revision: 5, log_end: Some(LogEnd { term: 2, index: 40 }) });
 
     /// Regression: with five voters, the survivor that had acknowledged a write showed the same revision as one that lacked it.
     #[test]
     fn the_end_of_a_log_counts_before_its_revision() {
-        let is_later = |revision, log_end| {
-            objection(&[Answering { log_end: Some(log_end), ..member("a2", revision, false) }], AT_5).is_some()
+        let is_later = |revision, (term, index)| {
+            let log_ends = [("a2".to_owned(), LogEnd { term, index })].into();
+            objection(&Survey { log_ends, ..of(&[member("a2", revision, false)]) }, AT_5).is_some()
         };
         assert!(is_later(5, (2, 41)) && is_later(4, (3, 39)));
         assert!(!is_later(5, (2, 40)) && !is_later(6, (1, 50)));
@@ -112,14 +117,14 @@ mod tests {
 
     #[test]
     fn a_working_store_and_a_member_with_later_writes_are_objections() {
-        assert_eq!(objection(&[member("own", 5, true)], AT_5), None, "a run that was cut short is repeated");
-        assert!(objection(&[member("a2", 5, true)], AT_5).unwrap().contains("the store works"));
-        assert!(objection(&[member("own", 5, true)], None).unwrap().contains("the store works"));
+        assert_eq!(objection(&of(&[member("own", 5, true)]), AT_5), None, "a run that was cut short is repeated");
+        assert!(objection(&of(&[member("a2", 5, true)]), AT_5).unwrap().contains("the store works"));
+        assert!(objection(&of(&[member("own", 5, true)]), None).unwrap().contains("the store works"));
         let cut_off = Answering { voters: 3, ..member("own", 5, true) };
-        assert!(objection(&[cut_off], AT_5).unwrap().contains("this server's member has a leader"));
+        assert!(objection(&of(&[cut_off]), AT_5).unwrap().contains("this server's member has a leader"));
         let survivors = [member("own", 5, false), member("a2", 9, false)];
-        assert!(objection(&survivors, AT_5).unwrap().contains("run the command there"));
-        assert_eq!(objection(&survivors, None), None);
+        assert!(objection(&of(&survivors), AT_5).unwrap().contains("run the command there"));
+        assert_eq!(objection(&of(&survivors), None), None);
         assert!(losses(&survivors, 3).contains("up to revision 9, which a2 has"));
     }
 }

@@ -1,13 +1,19 @@
 //! Asks the members that this server has heard of, at both of their ports: a recovery stops them by either, and a firewall may close one.
 
+use std::collections::BTreeMap;
 use std::io::ErrorKind;
 
 use anyhow::Result;
 use bootstrap::{Answering, Layout};
-use kvstore_server::{PeerTls, View};
+use kvstore_server::{LogEnd, PeerTls, View};
 
+use super::objections::Position;
+
+#[derive(Default)]
 pub(super) struct Survey {
     pub(super) members: Vec<Answering>,
+    /// By host. Only a peer port tells.
+    pub(super) log_ends: BTreeMap<String, LogEnd>,
     /// The other hosts that have answered at neither port.
     pub(super) silent: Vec<String>,
     /// Why one of those cannot be asked, although its member may run.
@@ -24,11 +30,13 @@ impl Survey {
         // Without certificates that it can use, this server stops nobody at a peer port either.
         let answers = answers.unwrap_or_default();
         let own_name = bootstrap::member_name(layout)?;
-        let mut survey = Self { members: members?, silent: Vec::new(), obstacle: None };
+        let mut survey = Self { members: members?, ..Self::default() };
         for server in servers {
             let answer = answers.iter().find(|(url, _)| *url == server.peer_url).map(|(_, answer)| answer);
-            if let Some(member) = survey.members.iter_mut().find(|member| member.host == server.host) {
-                member.log_end = answer.and_then(|answer| answer.as_ref().ok()?.log_end);
+            if let Some(end) = answer.and_then(|answer| answer.as_ref().ok()?.log_end) {
+                survey.log_ends.insert(server.host.clone(), end);
+            }
+            if survey.members.iter().any(|member| member.host == server.host) {
                 continue;
             }
             match answer {
@@ -48,6 +56,17 @@ impl Survey {
         }
         Ok(survey)
     }
+
+    pub(super) fn position_of(&self, member: &Answering) -> Position {
+        let log_end = self.log_ends.get(&member.host).copied();
+        Position { cluster_id: member.cluster_id, revision: member.revision, log_end }
+    }
+
+    /// That of this server's member, if it has answered.
+    pub(super) fn own_position(&self) -> Option<Position> {
+        let own = self.members.iter().filter(|member| member.is_own);
+        own.map(|member| self.position_of(member)).max_by_key(|position| position.log_end)
+    }
 }
 
 fn answering(host: String, view: &View, knows_this_server: bool) -> Answering {
@@ -59,7 +78,6 @@ fn answering(host: String, view: &View, knows_this_server: bool) -> Answering {
         has_leader: view.leader != 0,
         knows_this_server,
         voters: view.voters(),
-        log_end: view.log_end,
     }
 }
 
