@@ -143,6 +143,7 @@ fn a_snapshot_begins_a_new_cluster_with_later_revisions() {
     assert_eq!(mode(&file), 0o600);
     let status = store.run(&["status"]);
     assert!(status.contains("version 3.6.16") && status.contains("revision 51"), "{status}");
+    assert_eq!(store.run(&["status", "-o", "jsonpath={.revision}"]).trim(), "51");
     assert!(store.run(&["alarm", "list"]).is_empty());
     let offline = path("offline");
     let save_from = |dir: &str| {

@@ -19,6 +19,7 @@ mod permission_error;
 mod role;
 mod serve;
 mod snapshot;
+mod status;
 mod user;
 
 pub use self::serve::gather as gather_serve_arguments;
@@ -86,7 +87,7 @@ enum Command {
     /// Run the embedded store: an etcd v3 server
     Serve(Box<serve::Args>),
     /// Show the status of the store: member, version, size, leader and indices
-    Status,
+    Status(Output),
     /// Delete the history of keys before a revision
     Compact {
         /// Oldest revision to keep
@@ -164,9 +165,9 @@ pub async fn run(args: Args) -> Result<ExitCode> {
             let config = options.etcd_config()?;
             let mut client = kvstore::etcd_client(&config).await?;
             let done = match command {
-                Command::Status if lacks_leader(&mut client).await => {
+                Command::Status(output) if lacks_leader(&mut client).await => {
                     let member = kvstore::member_client(&config).await?;
-                    operate::endpoint(member, &operate::Endpoint::Status).await.map(|_| ExitCode::FAILURE)
+                    status::show(member, output).await.map(|()| ExitCode::FAILURE)
                 }
                 Command::Auth(command) => auth::run(client, &command, &config).await,
                 Command::Check(command) => check::run(command, &config).await,
@@ -215,7 +216,7 @@ async fn operate(command: Command, mut client: etcd_client::Client) -> Result<Ex
             let done = client.delete(key, Some(etcd_client::DeleteOptions::new().with_prefix())).await;
             print(&format!("{} keys deleted\n", done.context("delete the keys")?.deleted())).map(|()| ExitCode::SUCCESS)
         }
-        Command::Status => operate::endpoint(client, &operate::Endpoint::Status).await,
+        Command::Status(output) => status::show(client, output).await.map(|()| ExitCode::SUCCESS),
         Command::Compact { revision, physical } => operate::compact(client, revision, physical).await,
         Command::Defrag => operate::defrag(client).await,
         Command::Alarm(command) => operate::alarm(client, &command).await,
@@ -278,7 +279,7 @@ impl Command {
             Self::Delete { .. } => "delete",
             Self::Watch { .. } => "watch",
             Self::Serve(_) => "serve",
-            Self::Status => "status",
+            Self::Status(_) => "status",
             Self::Compact { .. } => "compact",
             Self::Defrag => "defrag",
             Self::Alarm(_) => "alarm",

@@ -4,7 +4,7 @@ use std::process::ExitCode;
 use std::time::Instant;
 
 use anyhow::{Context, Result};
-use cli_support::output::{print, print_names, visible};
+use cli_support::output::{Output, print, print_names, visible};
 use etcd_client::{AlarmAction, AlarmType, Client, CompactionOptions, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 #[derive(clap::Subcommand)]
@@ -53,7 +53,7 @@ pub(crate) enum Lease {
 #[derive(clap::Subcommand)]
 pub(crate) enum Endpoint {
     /// Print version, size, leader and indices
-    Status,
+    Status(Output),
     /// Check whether the store answers a linearizable read, and how fast
     Health,
     /// Print the hash of all keys at a revision
@@ -143,25 +143,7 @@ pub(crate) async fn lease(mut client: Client, command: Lease) -> Result<ExitCode
 
 pub(crate) async fn endpoint(mut client: Client, command: &Endpoint) -> Result<ExitCode> {
     let text = match command {
-        Endpoint::Status => {
-            let status = client.status().await.context("ask for the status")?;
-            let header = status.header().context("a status without a header")?;
-            format!(
-                "member {:x} of cluster {:x}, version {}, size {} bytes ({} in use), leader {:x}, term {}, \
-                 index {}, applied {}, revision {}{}\n",
-                header.member_id(),
-                header.cluster_id(),
-                status.version(),
-                status.db_size(),
-                status.raft_used_db_size(),
-                status.leader(),
-                status.raft_term(),
-                status.raft_index(),
-                status.raft_applied_index(),
-                header.revision(),
-                status.errors().iter().map(|error| format!(", {error}")).collect::<String>(),
-            )
-        }
+        Endpoint::Status(output) => return super::status::show(client, *output).await.map(|()| ExitCode::SUCCESS),
         Endpoint::Health => {
             let began = Instant::now();
             // As etcdctl does: a denied read is reported only after consensus, so it also proves that the store works.

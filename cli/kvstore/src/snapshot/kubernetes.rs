@@ -9,6 +9,8 @@ use cli_support::kubernetes::{Cluster, Pod, items};
 use cli_support::output::print;
 use serde_json::Value;
 
+use crate::status::Status;
+
 /// The ConfigMap that lists the members.
 const RECORD: &str = "causeway-store-address";
 /// The annotation of pods that can pass a snapshot on.
@@ -23,11 +25,8 @@ struct Position {
 }
 
 impl Position {
-    /// Takes what `causeway kvstore status` has printed.
-    fn parse(status: &str) -> Option<Self> {
-        let (_, rest) = status.split_once(", revision ")?;
-        let revision = rest.split(',').next()?.trim().parse().ok()?;
-        Some(Self { has_leader: !status.contains(", leader 0,"), revision })
+    fn of(status: &Status) -> Self {
+        Self { has_leader: status.leader.is_some(), revision: status.revision }
     }
 }
 
@@ -36,9 +35,10 @@ pub(super) async fn receive(cluster: &Cluster, to: &mut impl Write) -> Result<()
     // A snapshot is most wanted when none is ready.
     let mut answering = Vec::new();
     for pod in pods.iter().filter(|pod| runs_store(pod)).map(Pod::of) {
-        let status = cluster.exec(&pod, "users", &["causeway", "kvstore", "status"], ASKING).await;
-        answering
-            .extend(status.ok().and_then(|status| Position::parse(&status.stdout)).map(|position| (position, pod)));
+        let printed = cluster.exec(&pod, "users", &["causeway", "kvstore", "status", "-o", "json"], ASKING).await;
+        if let Ok(status) = printed.and_then(|printed| printed.json::<Status>()) {
+            answering.push((Position::of(&status), pod));
+        }
     }
     let latest = answering.into_iter().max_by_key(|(position, _)| *position);
     let (position, pod) =
@@ -113,9 +113,7 @@ mod tests {
     /// Regression: without a majority, the last pod by name gave the snapshot.
     #[test]
     fn a_member_with_a_leader_comes_first_and_then_the_latest() {
-        let at =
-            |leader, end| Position::parse(&format!("member 1 of cluster 2, leader {leader}, term 3, revision {end}\n"));
-        let ascending = [at("0", "252, etcdserver: no leader"), at("0", "263, etcdserver: no leader"), at("a7", "9")];
-        assert!(ascending[0].is_some() && ascending.is_sorted_by(|a, b| a < b), "{ascending:?}");
+        let at = |has_leader, revision| Position { has_leader, revision };
+        assert!([at(false, 252), at(false, 263), at(true, 9)].is_sorted_by(|a, b| a < b));
     }
 }
