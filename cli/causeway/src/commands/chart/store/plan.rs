@@ -5,6 +5,7 @@
 //! values exclude, it leaves when other members have its data. So it does from a cordoned node if the store cannot do without it.
 
 mod founding;
+mod losses;
 
 use std::collections::{BTreeMap, BTreeSet};
 

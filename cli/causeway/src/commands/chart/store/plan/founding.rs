@@ -6,7 +6,7 @@
 use std::cmp::Reverse;
 
 use super::super::node::{Node, Nodes};
-use super::super::record::{Disk, Loss, Member, Members, Origin, Role};
+use super::super::record::{Disk, Loss, Member, Members, Origin};
 use super::Plan;
 
 #[derive(Debug, PartialEq, Eq, thiserror::Error)]
@@ -72,47 +72,6 @@ impl Plan<'_> {
         Ok([founder].into())
     }
 
-    /// What is lost if these are the next members, in words. A restore has said that itself.
-    pub(in super::super) fn loss_by(&self, next: &Members) -> Option<String> {
-        if self.restored().is_some() {
-            return None;
-        }
-        let is_given_up = |(name, member): &(&String, &Member)| {
-            let is_replaced = next.get(*name).is_none_or(|new| new.instance != member.instance);
-            is_replaced && member.disk.as_ref().is_some_and(|disk| disk.has_own_writes)
-        };
-        if let Some((node, _)) = self.members.iter().find(is_given_up) {
-            return Some(format!(
-                "most members had come back with older disks, and the writes that only {node} had were lost. They are in \
-                 /var/lib/causeway-store there"
-            ));
-        }
-        let is_founded = |(name, member): &(&String, &Member)| {
-            member.is_founder() && self.members.get(*name).is_none_or(|before| before.instance != member.instance)
-        };
-        let Some((node, founder)) = next.iter().find(is_founded) else {
-            let planned = self.next();
-            let (node, _) =
-                planned.iter().find(|(name, it)| it.role == Some(Role::Voter) && !next.contains_key(*name))?;
-            return Some(format!(
-                "the store no longer had its member on {node}. If nobody has removed that, the others have come back with older \
-                 disks, and writes may be missing"
-            ));
-        };
-        let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
-        if voters == 0 {
-            return None;
-        }
-        let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
-        match founder.origin {
-            Origin::Nothing => Some("the store began empty, because no member's disk was left".to_owned()),
-            Origin::OwnDisk if voters > 1 && heard <= voters / 2 => Some(format!(
-                "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
-            )),
-            Origin::OwnDisk | Origin::OtherMembers => None,
-        }
-    }
-
     fn has_data(&self, name: &str, node: &Node) -> bool {
         match (self.members.get(name), self.pinned_before) {
             (Some(member), _) => {
@@ -152,7 +111,7 @@ impl Plan<'_> {
         }
     }
 
-    fn disk_of(&self, name: &str) -> Option<&Disk> {
+    pub(super) fn disk_of(&self, name: &str) -> Option<&Disk> {
         self.answering.get(name).or_else(|| self.members.get(name)?.disk.as_ref())
     }
 }

@@ -1,0 +1,58 @@
+//! Says which writes a step loses, for the notice in the status.
+
+use super::super::record::{Member, Members, Origin, Role};
+use super::Plan;
+
+impl Plan<'_> {
+    /// What is lost if these are the next members, in words. A restore has said that itself.
+    pub(in super::super) fn loss_by(&self, next: &Members) -> Option<String> {
+        if self.restored().is_some() {
+            return None;
+        }
+        let founder = next.iter().find(|(node, member)| member.is_founder() && !is_among(self.members, node, member));
+        self.loss_of_last_copy(next).or_else(|| match founder {
+            Some((node, founder)) => self.loss_by_founding(node, founder.origin),
+            None => self.loss_of_unlisted_voter(next),
+        })
+    }
+
+    fn loss_of_last_copy(&self, next: &Members) -> Option<String> {
+        let has_own_writes = |member: &Member| member.disk.as_ref().is_some_and(|disk| disk.has_own_writes);
+        let mut given_up = self.members.iter().filter(|(node, member)| !is_among(next, node, member));
+        let (node, _) = given_up.find(|(_, member)| has_own_writes(member))?;
+        Some(format!(
+            "most members had come back with older disks, and the writes that only {node} had were lost. They are in \
+             /var/lib/causeway-store there"
+        ))
+    }
+
+    fn loss_by_founding(&self, node: &str, origin: Origin) -> Option<String> {
+        let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
+        let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
+        match origin {
+            Origin::Nothing if voters > 0 => {
+                Some("the store began empty, because no member's disk was left".to_owned())
+            }
+            Origin::OwnDisk if voters > 1 && heard <= voters / 2 => Some(format!(
+                "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
+            )),
+            Origin::Nothing | Origin::OwnDisk | Origin::OtherMembers => None,
+        }
+    }
+
+    /// The plan would have kept that voter, so it was the store that did not list it.
+    fn loss_of_unlisted_voter(&self, next: &Members) -> Option<String> {
+        let planned = self.next();
+        let mut voters = planned.iter().filter(|(_, member)| member.role == Some(Role::Voter));
+        let (node, _) = voters.find(|(node, _)| !next.contains_key(*node))?;
+        Some(format!(
+            "the store no longer had its member on {node}. If nobody has removed that, the others have come back with older disks, \
+             and writes may be missing"
+        ))
+    }
+}
+
+/// Whether they have this very member, and not just one on its node.
+fn is_among(members: &Members, node: &str, member: &Member) -> bool {
+    members.get(node).is_some_and(|other| other.instance == member.instance)
+}
