@@ -114,6 +114,9 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) ->
         let place = format!("{} on {}", pod.name, pod.node);
         match answer {
             Err(error) => agents.errors.add(&place, format!("its agent does not answer: {}", error.root_cause())),
+            Ok(health) if health.kvstore.state != State::Ok => {
+                agents.errors.add(&place, format!("{} ({})", health.cilium.msg, shorten(&health.kvstore.msg, REASON)));
+            }
             Ok(health) if health.cilium.state != State::Ok => agents.errors.add(&place, health.cilium.msg),
             Ok(health) => {
                 let groups = health.alarm_summary.into_iter().flat_map(|summary| summary.groups);
