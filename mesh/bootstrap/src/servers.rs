@@ -280,15 +280,23 @@ pub async fn prepare_removal(layout: &Layout) -> Result<()> {
 /// When the store refuses, or does not answer.
 pub async fn remove_own_member(layout: &Layout) -> Result<()> {
     let own = OwnMember::read(layout)?;
-    let removing = async {
-        let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
+    let mut store = kvstore::etcd_client(&root_config(layout)?).await?;
+    let mut remove = async || {
         let list = store.member_list().await?;
         for member in list.members().iter().filter(|member| own.is(member)) {
             store.member_remove(member.id()).await?;
         }
         anyhow::Ok(())
     };
-    tokio::time::timeout(STORE_TIMEOUT, removing).await.context("the store does not answer")?
+    let end = tokio::time::Instant::now() + STORE_TIMEOUT;
+    // While another server leaves, the store may refuse, or lose its leader for a moment.
+    loop {
+        let removed = tokio::time::timeout_at(end, remove()).await.context("the store does not answer")?;
+        if removed.is_ok() || tokio::time::Instant::now() + ASKING > end {
+            return removed;
+        }
+        tokio::time::sleep(Duration::from_millis(500)).await;
+    }
 }
 
 // === impl ServerKit ===

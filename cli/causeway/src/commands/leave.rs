@@ -38,6 +38,19 @@ pub(crate) struct Args {
     force: bool,
 }
 
+/// What this host is to the store.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Part {
+    /// It has no data: a plain host, a clone, or a server after a run that has ended among the last files.
+    Client,
+    /// A server of a cluster on its owner's etcd. Whether there are others is not known.
+    ServerOnOwnEtcd,
+    OnlyMember,
+    Member {
+        others: usize,
+    },
+}
+
 pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     let layout = Layout::default();
     let Some(member) = bootstrap::membership(&layout)? else {
@@ -45,44 +58,12 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     };
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
-    // Without an answer it counts as the last server, so that --force is needed.
-    let has_own_etcd = layout.has_own_etcd();
-    // Also after an earlier run that has ended among the last files.
-    let has_no_store = !has_own_etcd && !layout.store().exists() && !layout.store_data.exists();
-    let original = if has_no_store { None } else { bootstrap::original_server(&layout).await? };
-    if let Some(original) = original {
-        ensure!(
-            args.force,
-            "this host has the files of the server at {original}, which runs: repeat with --force to delete them here. The \
-             server stays as it is"
-        );
-    }
-    let may_be_member = bootstrap::may_have_other_servers(&layout) && !has_own_etcd && original.is_none();
-    let counted = match may_be_member {
-        true => bootstrap::count_members(&layout).await,
-        false => Ok(bootstrap::MemberCount::default()),
-    };
-    let counted = if has_no_store { Ok(counted.unwrap_or_default()) } else { counted };
-    let others = counted.as_ref().map_or(0, |members| members.others);
-    let has_other_servers = others > 0;
+    let part = Part::of(&layout, &member, args.force).await?;
     if !args.force {
-        counted.context(
-            "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
-             with --force",
-        )?;
-        ensure!(
-            !(has_own_etcd && member.is_first),
-            "this is a server of cluster {}: if it is the last one, its authority and its operator go with it; repeat with \
-             --force to confirm",
-            member.own.name
-        );
-        ensure!(
-            !super::downgrade::data_dir(&layout).is_ok_and(|data| kvstore_server::has_writes_that_others_lack(&data)),
-            "nothing is changed: this server has acknowledged writes that the other members have forgotten. Keep them by `causeway \
-             recover --force`, or repeat with --force to delete them"
-        );
-        check_nothing_is_lost(&member, has_other_servers || has_no_store)?;
+        check_nothing_is_lost(&layout, &member, part)?;
     }
+    let has_other_servers = matches!(part, Part::Member { .. });
+    let store_goes_on = has_other_servers || layout.has_own_etcd();
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
     if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout).await {
         ensure!(args.force, "nothing is changed: {error:#}; bring the other servers back, or repeat with --force");
@@ -96,7 +77,7 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         "an agent that systemd did not start runs at {}: stop it and this host's other processes, and repeat the command",
         socket.display()
     );
-    if (has_other_servers || has_own_etcd || !member.is_first)
+    if (store_goes_on || !member.is_first)
         && let Err(error) = remove_node(&layout, &member, &node).await
     {
         eprintln!(
@@ -104,22 +85,22 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
              on another host deletes them"
         );
     }
-    if has_other_servers || has_own_etcd {
+    if store_goes_on {
         clustermesh_commands::withdraw_readers(&layout).await?;
     }
     if has_other_servers && let Err(error) = bootstrap::remove_own_member(&layout).await {
-        ensure!(
-            args.force,
-            "the store does not let this host's member go: {error:#}; `causeway up` starts the host again"
-        );
+        if !args.force {
+            tokio::task::block_in_place(|| bootstrap::enable(bootstrap::of_server(&layout)))?;
+            bail!("the store does not let this host's member go, so the host runs again: {error:#}");
+        }
         eprintln!(
             "warning: the member is not removed: {error:#}; run `causeway kvstore member remove {node}` on another server"
         );
     }
-    if others == 2 {
+    if part == (Part::Member { others: 2 }) {
         eprintln!("warning: two servers are left, and the store stops if either fails: add a third");
     }
-    if member.is_first {
+    if member.is_first || layout.store().exists() {
         tokio::task::block_in_place(|| {
             clustermesh_commands::stop_serving(&layout)?;
             bootstrap::disable("causeway-store")
@@ -138,14 +119,23 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn check_nothing_is_lost(member: &Membership, is_dispensable: bool) -> Result<()> {
-    if member.is_first && !is_dispensable {
-        bail!(
-            "this is the first host of cluster {}: leaving deletes its store and its authority, and ends the cluster for \
-             all its hosts; repeat with --force to confirm",
-            member.own.name
-        );
-    }
+fn check_nothing_is_lost(layout: &Layout, member: &Membership, part: Part) -> Result<()> {
+    let cluster = &member.own.name;
+    ensure!(
+        part != Part::ServerOnOwnEtcd,
+        "this is a server of cluster {cluster}: if it is the last one, its authority and its operator go with it; repeat with \
+         --force to confirm"
+    );
+    ensure!(
+        !super::downgrade::data_dir(layout).is_ok_and(|data| kvstore_server::has_writes_that_others_lack(&data)),
+        "nothing is changed: this server has acknowledged writes that the other members have forgotten. Keep them by `causeway \
+         recover --force`, or repeat with --force to delete them"
+    );
+    ensure!(
+        part != Part::OnlyMember,
+        "this is the first host of cluster {cluster}: leaving deletes its store and its authority, and ends the cluster for all \
+         its hosts; repeat with --force to confirm"
+    );
     // The kernel knows them also while the agent is down.
     let links = Netlink::open()?.links()?;
     let pods = links.iter().filter(|link| link.name.starts_with("lxc") && link.name != "lxc_health").count();
@@ -181,4 +171,36 @@ fn remove_state(options: &BTreeMap<String, String>) -> Result<()> {
         }
     }
     Ok(())
+}
+
+// === impl Part ===
+
+impl Part {
+    /// Fails where only `force` may go on.
+    async fn of(layout: &Layout, member: &Membership, force: bool) -> Result<Self> {
+        if layout.has_own_etcd() {
+            return Ok(if member.is_first { Self::ServerOnOwnEtcd } else { Self::Client });
+        }
+        let has_store = layout.store().exists() || layout.store_data.exists();
+        if has_store && let Some(original) = bootstrap::original_server(layout).await? {
+            ensure!(
+                force,
+                "this host has the files of the server at {original}, which runs: repeat with --force to delete them here. The \
+                 server stays as it is"
+            );
+            return Ok(Self::Client);
+        }
+        let alone = if has_store && member.is_first { Self::OnlyMember } else { Self::Client };
+        if !bootstrap::may_have_other_servers(layout) {
+            return Ok(alone);
+        }
+        match bootstrap::count_members(layout).await {
+            Ok(count) if count.others > 0 => Ok(Self::Member { others: count.others }),
+            Err(error) if has_store && !force => Err(error).context(
+                "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
+                 with --force",
+            ),
+            Ok(_) | Err(_) => Ok(alone),
+        }
+    }
 }
