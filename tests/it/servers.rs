@@ -32,6 +32,7 @@ fn a_cluster_survives_its_first_server() {
 fn servers_share_secrets_leave_and_recover() {
     on_hosts(start)
         .stage("a cluster", begin)
+        .destructive_step("all at once", |hosts| servers_join_and_leave_at_once(hosts))
         .stage("three servers", grow)
         .destructive_step("only a removed server is left", |hosts| a_removed_server_recovers(hosts))
         .stage("secrets", a_new_token_holds_on_every_server)
@@ -165,6 +166,21 @@ fn a_removed_server_recovers(hosts: &Hosts) -> Result<()> {
     says(a3, "causeway status | grep ^KVStore || true", |line| line.contains("Ok"))
 }
 
+/// Regressions: two servers each promoted other learners, which left four voters. A `leave` failed after it had stopped its host.
+fn servers_join_and_leave_at_once(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    let token = a1.run("causeway token --server 2>/dev/null")?;
+    at_once(hosts, &["a2", "a3", "a4"], &format!("causeway join --server 192.168.50.31 {token}"))?;
+    let count_voters = "causeway kvstore member list | grep -c false$";
+    says(a1, count_voters, |count| count.trim() == "3")?;
+    // Each server looks for learners every second.
+    ensure!(a1.run(&format!("sleep 3; {count_voters}"))?.trim() == "3", "a fourth member has got a vote");
+    at_once(hosts, &["a1", "a2"], "causeway leave")?;
+    let a3 = hosts.host("a3")?;
+    says(a3, "causeway kvstore member list || true", |list| list.lines().count() == 2 && !list.contains(", a1, "))?;
+    wait_until("the store takes a write", WITHIN, || a3.run("causeway kvstore set --key k --value v").map(drop))
+}
+
 fn a_new_token_holds_on_every_server(hosts: &Hosts) -> Result<()> {
     let token = hosts.host("a2")?.run("causeway token --renew")?;
     ["a1", "a3"].into_iter().try_for_each(|name| says(hosts.host(name)?, "causeway token", |own| own == token))
@@ -211,19 +227,22 @@ fn follow_page(hosts: &Hosts, page: &str, heading: &str) -> Result<()> {
         let (command, comment) = line.split_once("# on ").with_context(|| format!("{line:?} names no host"))?;
         // All at once, as automation does it (k3s-io/k3s#4335).
         let command = format!("cd /mnt; {}", command.replace("TOKEN", &token));
-        let results: Vec<_> = std::thread::scope(|scope| {
-            let names = comment.trim_end_matches(": prints TOKEN").split(" and ");
-            let running: Vec<_> = names.map(|name| scope.spawn(|| hosts.host(name)?.run(&command))).collect();
-            running.into_iter().map(|it| it.join().expect("it does not panic")).collect()
-        });
-        for printed in results {
-            let printed = printed?;
+        let names: Vec<_> = comment.trim_end_matches(": prints TOKEN").split(" and ").collect();
+        for printed in at_once(hosts, &names, &command)? {
             if comment.ends_with("TOKEN") {
                 printed.lines().last().context("no token is printed")?.clone_into(&mut token);
             }
         }
     }
     Ok(())
+}
+
+/// Returns what each host has printed.
+fn at_once(hosts: &Hosts, names: &[&str], command: &str) -> Result<Vec<String>> {
+    std::thread::scope(|scope| {
+        let running: Vec<_> = names.iter().map(|name| scope.spawn(|| hosts.host(name)?.run(command))).collect();
+        running.into_iter().map(|thread| thread.join().expect("it does not panic")).collect()
+    })
 }
 
 fn add_pod(name: &str) -> String {

@@ -1,6 +1,9 @@
 //! `causeway recover`, and the ways back for the other servers and hosts.
 
 use anyhow::{Context, Result, ensure};
+use kvstore_server::pb::etcdserverpb::alarm_request::AlarmAction;
+use kvstore_server::pb::etcdserverpb::{AlarmRequest, AlarmType};
+use prost::Message;
 use testbed::wait_until;
 
 use super::{add_pod, begin, copies, follow, grow, has_voters, start};
@@ -80,7 +83,6 @@ fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<(
     a3.run("iptables -D OUTPUT 1; systemctl start causeway-store; causeway status --brief --wait").map(drop)
 }
 
-/// Regression: it was OK until an agent's write had failed.
 /// Regression: the store still listed that server, so `join` started its member, which stopped the working majority.
 fn a_join_gives_a_mistaken_recovery_up(hosts: &Hosts) -> Result<()> {
     let (a1, a3) = (hosts.host("a1")?, hosts.host("a3")?);
@@ -96,17 +98,35 @@ fn a_join_gives_a_mistaken_recovery_up(hosts: &Hosts) -> Result<()> {
     says(a3, "causeway kvstore get meanwhile", |value| value.contains("kept"))
 }
 
+/// Regressions: it was OK until an agent's write had failed. The member that CORRUPT names was "in sync".
 fn an_alarm_is_not_ok(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
-    // No command raises one: these are the bytes of an `AlarmRequest` that activates NOSPACE.
-    a1.run(
-        r"cd /etc/causeway/pki; printf '\0\0\0\0\4\10\1\30\1' |
+    let list = a1.run("causeway kvstore member list")?;
+    let a3 = list.lines().find(|line| line.contains(", a3, ")).and_then(|line| line.split(',').next());
+    let a3 = u64::from_str_radix(a3.context("a3 is no member")?, 16)?;
+    for (alarm, member_id, expected) in [
+        (AlarmType::Nospace, 0, "refuses writes for the alarm NOSPACE"),
+        (AlarmType::Corrupt, a3, "a3 is named by the alarm CORRUPT"),
+    ] {
+        raise(a1, &AlarmRequest { action: AlarmAction::Activate.into(), member_id, alarm: alarm.into() })?;
+        let brief = a1.run("causeway status --brief || true")?;
+        ensure!(brief.contains(expected), "{brief}");
+        a1.run("causeway kvstore alarm disarm; causeway status --brief --wait")?;
+    }
+    Ok(())
+}
+
+/// No command raises one.
+fn raise(a1: &Host, request: &AlarmRequest) -> Result<()> {
+    let message = request.encode_to_vec();
+    let frame = [0, 0, 0, 0, u8::try_from(message.len())?].into_iter().chain(message);
+    let escaped = frame.map(|byte| format!(r"\{byte:o}")).collect::<Vec<_>>().concat();
+    let send = format!(
+        r"cd /etc/causeway/pki; printf '{escaped}' |
           curl -sS --fail --http2 --noproxy '*' --cacert ca.crt --cert root.crt --key root.key -o /dev/null --data-binary @- \
-            -H 'content-type: application/grpc' https://192.168.50.31:2379/etcdserverpb.Maintenance/Alarm",
-    )?;
-    let brief = a1.run("causeway status --brief || true")?;
-    ensure!(brief.contains("refuses writes for the alarm NOSPACE"), "{brief}");
-    a1.run("causeway kvstore alarm disarm; causeway status --brief --wait").map(drop)
+            -H 'content-type: application/grpc' https://192.168.50.31:2379/etcdserverpb.Maintenance/Alarm"
+    );
+    a1.run(&send).map(drop)
 }
 
 /// Regression: a member without a leader was taken for one that does not answer. `status --brief` was OK until the agent had noticed it.
