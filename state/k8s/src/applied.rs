@@ -13,9 +13,10 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 use statedb::{Change, Changes, Reader, Writer};
-use tables::{Alarm, AppliedObject, KeptObject};
+use tables::{Alarm, AppliedObject, AppliedValue, KeptObject};
 
 use crate::api_server::WatchedKind;
+use crate::applied_after::{is_deleted_by, take_preceding_delete};
 use crate::applied_copy::{APPLIED_COPY, AppliedCopy, State};
 use crate::excerpt::harmless;
 use crate::kinds::is_namespaced;
@@ -85,6 +86,7 @@ pub fn applied_name(object: &Value) -> String {
 pub fn applied_form(object: &Value) -> Value {
     let [kind, namespace, _] = name_of(object);
     let mut form = if kind == "Pod" { harmless(kind, object) } else { object.clone() };
+    take_preceding_delete(&mut form);
     if let Some(metadata) = form["metadata"].as_object_mut() {
         metadata.retain(|field, _| !["managedFields", "resourceVersion", "generation"].contains(&field.as_str()));
         if let Some(annotations) = metadata.get_mut("annotations").and_then(Value::as_object_mut) {
@@ -147,18 +149,24 @@ impl AppliedFollower {
         self.is_listed = rows.is_initialised();
         let mut has_changed = false;
         for change in changes {
-            let AppliedObject { name, json } = &**change.row();
+            let AppliedObject { name, value } = &**change.row();
             self.missing.remove(name);
-            match (&change, json) {
-                (Change::Delete(_), _) if self.objects.contains_key(name) => {
-                    self.missing.insert(Arc::clone(name));
-                    read(sink, name, Ok(&self.objects[name]), events);
-                }
-                (Change::Delete(_), _) | (_, None) => {
+            let is_lacking = |own: &&Value| match (&change, value) {
+                (Change::Delete(_), _) => true,
+                (_, AppliedValue::Deleted { unix_secs }) => !is_deleted_by(own, *unix_secs),
+                (_, AppliedValue::Json(_)) => false,
+            };
+            if let Some(own) = self.objects.get(name).filter(is_lacking) {
+                self.missing.insert(Arc::clone(name));
+                read(sink, name, Ok(own), events);
+                continue;
+            }
+            match (&change, value) {
+                (Change::Delete(_), _) | (_, AppliedValue::Deleted { .. }) => {
                     has_changed |= self.objects.remove(name).is_some();
                     sink.remove(&format!("{FILE}{name}").into(), events);
                 }
-                (_, Some(json)) => {
+                (_, AppliedValue::Json(json)) => {
                     let object = decode(name, json);
                     read(sink, name, object.as_ref().map_err(String::as_str), events);
                     if let Ok(object) = object {
@@ -230,7 +238,11 @@ fn decode(name: &str, json: &[u8]) -> Result<Value, String> {
 
 fn read(sink: &mut ObjectSink, name: &str, object: Result<&Value, &str>, events: &mut Vec<ObjectEvent>) {
     let file: Arc<str> = format!("{FILE}{name}").into();
-    let document = |object: &Value| Document::kept(Arc::clone(&file), 1, object.clone());
+    let document = |object: &Value| {
+        let mut object = object.clone();
+        take_preceding_delete(&mut object);
+        Document::kept(Arc::clone(&file), 1, object)
+    };
     let reading = object.map(|object| Reading { documents: vec![document(object)], ..Reading::default() });
     let is_policy = name.split('/').next().is_some_and(WatchedKind::is_policy);
     sink.read(&file, reading.as_ref().map_err(|why| *why), is_policy, events);

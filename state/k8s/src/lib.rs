@@ -20,6 +20,7 @@
 mod api_objects;
 mod api_server;
 mod applied;
+mod applied_after;
 mod applied_copy;
 mod current;
 mod derived;
@@ -60,6 +61,7 @@ mod yaml;
 pub use api_objects::ApiServer;
 pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
 pub use applied::{Applied, applied_form, applied_name, is_applied, only_on_host};
+pub use applied_after::{is_deleted_by, set_preceding_delete, take_preceding_delete};
 pub use applied_copy::{APPLIED_COPY, names_in_copy};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};

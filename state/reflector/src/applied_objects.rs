@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kvstore::{Backend, Cause, Event, Following, Range};
 use statedb::{Initializer, Writer};
-use tables::AppliedObject;
+use tables::{AppliedObject, AppliedValue};
 use wire::own;
 
 use crate::Import;
@@ -58,8 +58,11 @@ fn write(writer: &Writer<AppliedObject>, prefix: &str, events: &[Event]) {
         for event in events {
             match event {
                 Event::Created(kv) | Event::Modified(kv) => {
-                    let json = own::decode_deleted_object(&kv.value).is_none().then(|| Arc::from(&kv.value[..]));
-                    name(&kv.key).map(|name| txn.upsert(AppliedObject { name, json }));
+                    let value = match own::decode_deleted_object(&kv.value) {
+                        Some(unix_secs) => AppliedValue::Deleted { unix_secs },
+                        None => AppliedValue::Json(Arc::from(&kv.value[..])),
+                    };
+                    name(&kv.key).map(|name| txn.upsert(AppliedObject { name, value }));
                 }
                 Event::Deleted { key, .. } => drop(name(key).map(|name| txn.delete(&name))),
                 _ => {}

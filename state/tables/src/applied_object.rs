@@ -11,8 +11,16 @@ use statedb::Row;
 pub struct AppliedObject {
     /// `Kind/namespace/name`, or `Kind/name`.
     pub name: Arc<str>,
-    /// The object, unchecked; `None` if it was deleted.
-    pub json: Option<Arc<[u8]>>,
+    pub value: AppliedValue,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum AppliedValue {
+    /// The object, unchecked.
+    Json(Arc<[u8]>),
+    Deleted {
+        unix_secs: u64,
+    },
 }
 
 impl Row for AppliedObject {
@@ -25,7 +33,10 @@ impl Row for AppliedObject {
     }
 
     fn cells(&self) -> Vec<String> {
-        let bytes = self.json.as_ref().map_or_else(|| "deleted".to_owned(), |json| json.len().to_string());
+        let bytes = match &self.value {
+            AppliedValue::Json(json) => json.len().to_string(),
+            AppliedValue::Deleted { .. } => "deleted".to_owned(),
+        };
         vec![self.name.to_string(), bytes]
     }
 }

@@ -57,7 +57,7 @@ mod service_listeners;
 mod traffic_object;
 
 pub use alarm::{Alarm, replace_alarms};
-pub use applied_object::AppliedObject;
+pub use applied_object::{AppliedObject, AppliedValue};
 pub use backends::{BackendSet, BackendSource};
 pub use cidr_identity::CidrIdentity;
 pub use departed::Departed;

@@ -115,11 +115,32 @@ pub(super) fn they_are_in_backups(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
     a1.run("causeway kvstore snapshot save backup; causeway delete cnp web")?;
     says(a1, &get("stranger", "web"), |answer| answer == "hello\n")?;
-    a1.run(
+    a1.run("causeway kvstore snapshot save with-delete")?;
+    restore(a1, "backup")?;
+    is_in_force(hosts)?;
+    a_restored_delete_removes_no_later_object(hosts)
+}
+
+/// Regression: the policy went without an alarm, also from the copies.
+fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    a1.run("causeway delete cnp web; causeway apply -f objects; causeway apply --diff -f objects")?;
+    says(a2, "cat /var/lib/causeway/applied.json", |copy| copy.contains("applied-after-delete"))?;
+    restore(a1, "with-delete")?;
+    for host in [a1, a2] {
+        says(host, "causeway status || true", |status| status.contains("lacks CiliumNetworkPolicy/default/web"))?;
+    }
+    is_in_force(hosts)?;
+    a1.run("causeway apply -f /var/lib/causeway/applied.json; causeway apply --diff -f objects")?;
+    says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
+}
+
+fn restore(server: &Host, snapshot: &str) -> Result<()> {
+    let script = format!(
         "systemctl stop causeway-store; rm -r /var/lib/causeway-store
-         causeway kvstore snapshot restore backup --data-dir=/var/lib/causeway-store; systemctl start causeway-store",
-    )?;
-    is_in_force(hosts)
+         causeway kvstore snapshot restore {snapshot} --data-dir=/var/lib/causeway-store; systemctl start causeway-store"
+    );
+    server.run(&script).map(drop)
 }
 
 /// With the policy in a file of `a1` and its pod on `a2`, `explain` said DENIED and `doctor` had no warning.

@@ -50,8 +50,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         store.cluster_options().await.is_ok_and(|shared| shared.has_mutual_authentication());
     let options = ParseOptions { policy, ..ParseOptions::new(store.cluster.as_str()) };
     let objects = valid_objects(&files, &options)?;
-    let (same, mut changed): (Vec<_>, Vec<_>) =
-        objects.iter().partition(|(name, object)| store.objects.get(*name) == Some(object));
+    let (same, mut changed): (Vec<_>, Vec<_>) = objects.iter().partition(|(name, object)| store.has(name, object));
     changed.sort_by_key(|(name, _)| !FIRST.iter().any(|kind| name.starts_with(kind)));
     if args.diff {
         for (name, object) in &changed {

@@ -37,6 +37,8 @@ pub(crate) struct Store {
     pub(super) objects: BTreeMap<String, Value>,
     /// The names of objects that were deleted, with the time.
     deleted: BTreeMap<String, u64>,
+    /// The same for those that were applied again.
+    deleted_before: BTreeMap<String, u64>,
 }
 
 // === impl Options ===
@@ -77,29 +79,46 @@ impl Store {
         let client = kvstore::Options::parse(how)?.connect().await?;
         let prefix = own::objects_prefix(&cluster);
         let listed = kvstore::list(&*client, prefix.clone(), 0).await?;
-        let mut store = Self { client, cluster, objects: BTreeMap::new(), deleted: BTreeMap::new() };
+        let mut store = Self {
+            client,
+            cluster,
+            objects: BTreeMap::new(),
+            deleted: BTreeMap::new(),
+            deleted_before: BTreeMap::new(),
+        };
         for kv in listed.kvs {
             let Some(name) = wire::key::name_after(&prefix, &kv.key).map(str::to_owned) else { continue };
-            match own::decode_deleted_object(&kv.value) {
-                Some(at) => drop(store.deleted.insert(name, at)),
-                None => drop(store.objects.insert(name, serde_json::from_slice(&kv.value).unwrap_or_default())),
+            if let Some(at) = own::decode_deleted_object(&kv.value) {
+                store.deleted.insert(name, at);
+                continue;
             }
+            let mut object = serde_json::from_slice(&kv.value).unwrap_or_default();
+            if let Some(at) = k8s::take_preceding_delete(&mut object) {
+                store.deleted_before.insert(name.clone(), at);
+            }
+            store.objects.insert(name, object);
         }
         Ok(store)
     }
 
+    pub(super) fn has(&self, name: &str, object: &Value) -> bool {
+        self.objects.get(name).is_some_and(|stored| self.stored_form(name, stored) == self.stored_form(name, object))
+    }
+
     /// Makes the changes to a host's copy that its agent would make.
-    pub(crate) fn renew(self, copy: &mut BTreeMap<String, Value>) {
-        copy.retain(|name, _| !self.deleted.contains_key(name));
-        copy.extend(self.objects.into_iter().filter(|(name, object)| k8s::applied_name(object) == *name));
+    pub(crate) fn renew(&self, copy: &mut BTreeMap<String, Value>) {
+        copy.retain(|name, object| self.deleted.get(name).is_none_or(|at| !k8s::is_deleted_by(object, *at)));
+        let valid = self.objects.iter().filter(|(name, object)| k8s::applied_name(object) == **name);
+        copy.extend(valid.map(|(name, object)| (name.clone(), self.stored_form(name, object))));
     }
 
     /// Writes objects, and for `None` that they are deleted. `done` gets the index of each as soon as the store has it.
     pub(super) async fn write(&self, changes: &[(&str, Option<&Value>)], mut done: impl FnMut(usize)) -> Result<()> {
-        let value = |object: Option<&Value>| {
-            object.map_or_else(|| own::encode_deleted_object(now()), |it| it.to_string().into())
+        let value = |name: &str, object: Option<&Value>| match object {
+            Some(object) => self.stored_form(name, object).to_string().into(),
+            None => own::encode_deleted_object(now().max(self.last_delete(name).map_or(0, |at| at.saturating_add(1)))),
         };
-        let mut rest = changes.iter().map(|(name, object)| (self.key(name), value(*object))).peekable();
+        let mut rest = changes.iter().map(|(name, object)| (self.key(name), value(name, *object))).peekable();
         let mut written = 0;
         while rest.peek().is_some() {
             let (mut puts, mut bytes) = (Vec::new(), 0);
@@ -156,6 +175,18 @@ impl Store {
             }
         }
         Ok(())
+    }
+
+    fn last_delete(&self, name: &str) -> Option<u64> {
+        self.deleted.get(name).or_else(|| self.deleted_before.get(name)).copied()
+    }
+
+    fn stored_form(&self, name: &str, object: &Value) -> Value {
+        let mut object = object.clone();
+        if let Some(at) = self.last_delete(name) {
+            k8s::set_preceding_delete(&mut object, at);
+        }
+        object
     }
 
     fn key(&self, name: &str) -> String {

@@ -1,0 +1,54 @@
+//! Tells an applied object from an earlier one of its name that was deleted.
+//!
+//! A restored store may bring the record of that delete back, which must not remove the later object. So that has the time of the
+//! delete in an annotation. Each delete of a name gets a later time than the one before, whatever the clocks say.
+
+use serde_json::Value;
+
+const ANNOTATION: &str = "causeway/applied-after-delete";
+
+/// The time of the last delete before this object, in seconds since 1970.
+fn preceding_delete(object: &Value) -> Option<u64> {
+    object["metadata"]["annotations"][ANNOTATION].as_str()?.parse().ok()
+}
+
+/// Whether a delete of that time is one of this object.
+pub fn is_deleted_by(object: &Value, unix_secs: u64) -> bool {
+    preceding_delete(object).is_none_or(|preceding| preceding < unix_secs)
+}
+
+/// Takes a valid object.
+pub fn set_preceding_delete(object: &mut Value, unix_secs: u64) {
+    object["metadata"]["annotations"][ANNOTATION] = unix_secs.to_string().into();
+}
+
+/// Leaves the object as it was applied.
+pub fn take_preceding_delete(object: &mut Value) -> Option<u64> {
+    let preceding = preceding_delete(object)?;
+    let metadata = object["metadata"].as_object_mut()?;
+    let annotations = metadata.get_mut("annotations")?.as_object_mut()?;
+    annotations.remove(ANNOTATION);
+    if annotations.is_empty() {
+        metadata.remove("annotations");
+    }
+    Some(preceding)
+}
+
+#[cfg(test)]
+mod tests {
+    use serde_json::json;
+
+    use super::*;
+
+    #[test]
+    fn only_a_later_delete_counts_and_the_annotation_leaves_no_trace() {
+        for applied in [json!({"metadata": {"name": "a"}}), json!({"metadata": {"annotations": {"own": "kept"}}})] {
+            let mut object = applied.clone();
+            assert!(is_deleted_by(&object, 0));
+            set_preceding_delete(&mut object, 7);
+            assert_eq!([6, 7, 8].map(|at| is_deleted_by(&object, at)), [false, false, true]);
+            assert_eq!(take_preceding_delete(&mut object), Some(7));
+            assert_eq!(object, applied);
+        }
+    }
+}
