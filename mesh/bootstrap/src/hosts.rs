@@ -59,6 +59,11 @@ impl Hosts {
         self
     }
 
+    /// Whether each host that `other` admits has a line here.
+    pub(crate) fn has_all_admitted_of(&self, other: &Self) -> bool {
+        other.those(true).all(|host| self.0.contains_key(host))
+    }
+
     /// Admits a host.
     ///
     /// # Errors

@@ -94,12 +94,11 @@ pub(crate) async fn share(pki: &Path, store: &mut Client) -> Result<()> {
     })
 }
 
-/// The version that was seen last, and this server's files. One that is lost is left out, so it is no change for the others.
+/// The version that was seen last, and this server's files. One that is lost or empty is left out, so it is no change for the others.
 fn read(pki: &Path) -> Result<(Version, BTreeMap<String, String>)> {
     let mut local = BTreeMap::new();
     for name in SHARED {
-        // No command empties a secret, but the last host's line may be deleted.
-        if let Some(text) = files::read(&pki.join(name))?.filter(|text| name == HOSTS || !text.trim().is_empty()) {
+        if let Some(text) = files::read(&pki.join(name))?.filter(|text| !text.trim().is_empty()) {
             local.insert(name.to_owned(), text);
         }
     }
@@ -127,7 +126,10 @@ fn merge(seen: &Version, local: &BTreeMap<String, String>, stored: &Version, now
     let mut next = Version { store: Some(now.store), ..newest.clone() };
     for (name, own) in local.iter().filter(|(name, own)| seen.files.get(*name) != Some(own)) {
         let text = if name == HOSTS {
-            newest.hosts()?.with_changes(&seen.hosts()?, &Hosts::parse(own)?).text()
+            let (before, after) = (seen.hosts()?, Hosts::parse(own)?);
+            // Only the line of a revoked host may be deleted. A list that lacks others is damaged or old, and takes nothing back.
+            let before = if after.has_all_admitted_of(&before) { before } else { Hosts::default() };
+            newest.hosts()?.with_changes(&before, &after).text()
         } else {
             own.clone()
         };
@@ -223,8 +225,11 @@ mod tests {
 
     #[test]
     fn changes_of_two_servers_are_both_kept() {
-        let (seen, local, stored) =
-            (version(4, "a\nb\nc", "old"), version(0, "a\nb revoked\nd", "old"), version(5, "a\nb\nc\ne", "new"));
+        let (seen, local, stored) = (
+            version(4, "a\nb\nc revoked", "old"),
+            version(0, "a\nb revoked\nd", "old"),
+            version(5, "a\nb\nc revoked\ne", "new"),
+        );
         let (merged, expected) =
             (merge(&seen, &local.files, &stored, NOW).unwrap(), version(6, "a\nb revoked\nd\ne", "new"));
         assert_eq!((merged.number, merged.files), (expected.number, expected.files));
@@ -243,6 +248,16 @@ mod tests {
         assert!(next == shared);
         write(pki.path(), &seen, &local, &next).unwrap();
         assert_eq!(read(pki.path()).unwrap().1, shared.files);
+    }
+
+    /// Regression: all servers forgot the revocation, and could no longer revoke the other hosts.
+    #[test]
+    fn a_list_that_is_cut_short_or_old_takes_nothing_back() {
+        let shared = version(4, "a\nb\nc revoked", "secret");
+        for (own, expected) in [("", ""), ("a", ""), ("a\nc", ""), ("a\nd", "\nd")] {
+            let merged = merge(&shared, &version(0, own, "secret").files, &shared, NOW).unwrap();
+            assert_eq!(merged.files, version(0, &format!("a\nb\nc revoked{expected}"), "secret").files, "{own}");
+        }
     }
 
     #[test]
