@@ -169,7 +169,13 @@ pub async fn fetch_server_kit(
         JoinError::WrongToken(address) => JoinError::WrongServerToken(address),
         other => other,
     });
-    Ok((kit?, local))
+    let kit: ServerKit = kit?;
+    match kit.lost_key() {
+        Some(name) => {
+            Err(anyhow::anyhow!("nothing is changed: {address} has lost pki/{name}, so ask another server").into())
+        }
+        None => Ok((kit, local)),
+    }
 }
 
 /// Refuses to replace certificates of another cluster, which something on this host may use.

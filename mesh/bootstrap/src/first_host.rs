@@ -116,6 +116,13 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             let address = options.address.or(default);
             let address = address.context("this host has no default route with an IPv4 address: give --address")?;
             check_own_address(address, &networks)?;
+            ensure!(
+                options.etcd.is_given() || layout.pair("ca").1.exists() || !layout.store_data.join("wal").exists(),
+                "nothing is changed: {} has the data of a cluster whose {} is gone, and a new authority would shut its hosts out. Put \
+                 a copy of that directory back, or move the data away to begin a new cluster",
+                layout.store_data.display(),
+                layout.config.display()
+            );
             writer.write_files(&own, options, address, &networks)?;
             // The pool is written down, or an IPv6 pool that is added later would take the default's place.
             let operator = options_of(layout, "operator")?;

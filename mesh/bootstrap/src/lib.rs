@@ -46,9 +46,9 @@ pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
     Answering, FormerData, KnownServer, MemberCount, Promotion, ServerKit, admit_servers, ask_members, become_server,
-    count_members, known_peer_urls, known_servers, may_have_other_servers, member_name, original_server,
-    prepare_removal, promote_learners, rejoin, remove_own_member, renew_early_certificates, set_data_aside, store_ids,
-    use_own_store,
+    count_members, known_peer_urls, known_servers, lost_key, may_have_other_servers, member_name, original_server,
+    prepare_removal, promote_learners, rejoin, remove_own_member, renew_early_certificates, replace_lost_keys,
+    set_data_aside, store_ids, use_own_store,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

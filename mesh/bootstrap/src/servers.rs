@@ -7,6 +7,7 @@
 //! ```
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
+mod own_keys;
 mod own_member;
 mod promotion;
 mod recovery;
@@ -33,6 +34,7 @@ use crate::first_host::{STORE_PORT, Writer, host_of, store_certificate};
 use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
+pub use own_keys::{lost_key, replace_lost_keys};
 pub(crate) use own_member::OwnMember;
 pub use own_member::member_name;
 use own_member::with_name;
@@ -93,6 +95,7 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
         layout.pair(ROOT).0.exists() || layout.has_own_etcd(),
         "this cluster began without users in its store: add them first, as docs/store.md says under \"Who may do what\""
     );
+    own_keys::check_members_authority(layout)?;
     let options = files::read(&layout.store())?;
     if options.as_ref().is_some_and(|options| !has_peer_port(options)) {
         let address = own_address(&member.endpoints)?;
@@ -113,6 +116,10 @@ pub fn admit_servers(layout: &Layout, node: &NodeName, renew: bool) -> Result<(T
     }
     let options = options.with_context(|| format!("{} is missing", layout.store().display()))?;
     let lacks_peers = !has_peer_port(&options);
+    if !lacks_peers && !layout.pair("member").0.exists() {
+        let name = member_name(layout)?;
+        issue_member(&mut writer, layout, own_address(&member.endpoints)?, name.as_ref().unwrap_or(node))?;
+    }
     if lacks_peers {
         let address = own_address(&member.endpoints)?;
         issue_member(&mut writer, layout, address, node)?;
@@ -138,8 +145,9 @@ fn listens(address: Ipv4Addr, port: u16) -> bool {
 pub async fn become_server(layout: &Layout, kit: &ServerKit, node: &NodeName, address: Ipv4Addr) -> Result<()> {
     ensure!(
         layout.store_data.read_dir().map_or(true, |files| files.flatten().all(|file| file.file_name() == "lost+found")),
-        "{} holds the data of another store: remove it",
-        layout.store_data.display()
+        "{} has the data of a store, and this host has no {}: put that file back, or move the data away",
+        layout.store_data.display(),
+        layout.store().display()
     );
     if !layout.has_own_etcd() {
         check_new_member(layout, node, address).await.context("this host stays a plain one")?;
@@ -304,12 +312,21 @@ pub async fn remove_own_member(layout: &Layout) -> Result<()> {
 impl ServerKit {
     pub(crate) fn read(pki: &Path) -> Result<Self> {
         let layout = Layout { config: pki.parent().unwrap_or(pki).to_owned(), ..Layout::default() };
+        for name in ["ca", MEMBERS_CA] {
+            authority(&layout, name)
+                .with_context(|| format!("its authority {name} is damaged, so ask another server"))?;
+        }
         let read = |name: &&str| Ok(((*name).to_owned(), files::read(&pki.join(name))?.unwrap_or_default()));
         Ok(Self {
             pki: KEYS.iter().chain(&shared_files::NAMES).map(read).collect::<Result<_>>()?,
             operator_options: files::read(&layout.process("operator"))?.unwrap_or_default(),
             pool: options_of(&layout, "operator")?.remove(POOL),
         })
+    }
+
+    /// A server of 0.3.0 sends a file that it has lost as an empty one.
+    pub(crate) fn lost_key(&self) -> Option<&'static str> {
+        KEYS.into_iter().find(|name| self.pki.get(*name).is_none_or(String::is_empty))
     }
 
     fn write(&self, layout: &Layout, names: impl IntoIterator<Item = &'static str>) -> Result<()> {

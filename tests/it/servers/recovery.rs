@@ -27,6 +27,7 @@ fn a_recovery_leaves_one_store_that_all_find() {
         .step("a closed port", a_closed_port_between_followers_is_not_ok)
         .step("closed client ports", a_majority_that_does_not_answer_here_is_left_alone)
         .step("an alarm", an_alarm_is_not_ok)
+        .step("lost keys", lost_keys_show_and_come_back)
         .stage("a mistaken recovery", a_join_gives_a_mistaken_recovery_up)
         .stage("later writes", the_server_with_the_latest_writes_is_named)
         .step("forgotten writes", copies::the_last_copy_of_a_write_is_given_up_only_by_force)
@@ -114,6 +115,21 @@ fn an_alarm_is_not_ok(hosts: &Hosts) -> Result<()> {
         a1.run("causeway kvstore alarm disarm; causeway status --brief --wait")?;
     }
     Ok(())
+}
+
+/// Regressions: `token --server` made another authority, and all was OK until the next restart. `join` passed the loss on, and `up`
+/// began a new cluster on the data (k3s-io/k3s#13371).
+fn lost_keys_show_and_come_back(hosts: &Hosts) -> Result<()> {
+    let (a2, a3) = (hosts.host("a2")?, hosts.host("a3")?);
+    let token = a2.run("causeway token --server")?;
+    a3.run("cd /etc/causeway/pki; rm members-ca.key member.key; : >store.crt")?;
+    refuses(a3, "causeway status --brief", "this server has lost /etc/causeway/pki/members-ca.key")?;
+    refuses(a3, "causeway token --server", "nothing is changed: this server has lost")?;
+    refuses(a2, &format!("causeway join --server 192.168.50.33 {token}"), "ask another server")?;
+    a3.run(&format!("causeway join --server 192.168.50.32 {token}"))?;
+    a3.run("causeway status --brief --wait; mount -t tmpfs none /etc/causeway")?;
+    refuses(a3, "causeway up --cluster-name alpha --cluster-pool-ipv4-cidr 10.99.0.0/16", "would shut its hosts out")?;
+    a3.run("umount /etc/causeway; causeway status --brief --wait").map(drop)
 }
 
 /// No command raises one.

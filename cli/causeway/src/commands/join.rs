@@ -54,6 +54,10 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     let IpAddr::V4(address) = args.address.or(chosen).map_or(local, IpAddr::V4) else {
         bail!("a server needs an IPv4 address: give --address");
     };
+    if is_server && bootstrap::replace_lost_keys(&layout, &kit, &node, address)? {
+        eprintln!("the certificates and keys that this server had lost are replaced");
+        tokio::task::block_in_place(|| bootstrap::restart(bootstrap::of_server(&layout)))?;
+    }
     let has_rejoined = is_server && rejoin(&args, &layout, &kit, &node, address).await?;
     if !layout.store().exists() {
         bootstrap::become_server(&layout, &kit, &node, address).await?;
@@ -119,6 +123,11 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
     let since = SystemTime::now();
     let own = match bootstrap::membership(layout)? {
         Some(member) => {
+            ensure!(
+                member.authority.is_some() || !layout.store_client().exists(),
+                "nothing is changed: this host has lost {}. Copy it from another host, and repeat the command",
+                layout.pair("ca").0.display()
+            );
             ensure!(
                 member.authority.as_deref() == Some(args.token.authority()),
                 "this host belongs to cluster {} already, and the token is for another: nothing is changed; `causeway \

@@ -150,8 +150,8 @@ async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::Mem
 
 /// What is wrong with voters of the store. Whoever restarts servers one by one must not go on meanwhile.
 async fn ill_voters(args: &Args) -> Option<String> {
-    if let Some(retired) = retired_member() {
-        return Some(format!("store members: {retired}"));
+    if let Some(fault) = own_fault() {
+        return Some(format!("store members: {fault}"));
     }
     let members = member_states(args, VOTERS_WITHIN).await?;
     let ill: Vec<String> =
@@ -159,10 +159,20 @@ async fn ill_voters(args: &Args) -> Option<String> {
     (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
 }
 
-/// The store does not list it any more, so nothing else would tell.
-fn retired_member() -> Option<&'static str> {
+/// What the store does not tell of this server.
+fn own_fault() -> Option<String> {
     let layout = bootstrap::Layout::default();
-    let data = super::downgrade::data_dir(&layout).ok().filter(|_| layout.store().exists())?;
+    retired_member(&layout).map(str::to_owned).or_else(|| {
+        let lost = bootstrap::lost_key(&layout)?;
+        Some(format!(
+            "this server has lost {}: run `causeway join ADDRESS TOKEN --server` with another one",
+            lost.display()
+        ))
+    })
+}
+
+fn retired_member(layout: &bootstrap::Layout) -> Option<&'static str> {
+    let data = super::downgrade::data_dir(layout).ok().filter(|_| layout.store().exists())?;
     if kvstore_server::has_writes_that_others_lack(&data) {
         return Some(
             "this server's member has stopped for good, with acknowledged writes that the others have forgotten: keep them by \
@@ -175,10 +185,10 @@ fn retired_member() -> Option<&'static str> {
 
 /// A line for a store with several members.
 async fn members(args: &Args) -> Option<String> {
-    let (members, retired) = (member_states(args, MEMBERS_WITHIN).await?, retired_member());
-    let msg = retired.map(str::to_owned).into_iter().chain(members.iter().map(ToString::to_string));
+    let (members, own_fault) = (member_states(args, MEMBERS_WITHIN).await?, own_fault());
+    let msg = own_fault.iter().cloned().chain(members.iter().map(ToString::to_string));
     let msg = msg.collect::<Vec<_>>().join(", ");
-    let is_well = retired.is_none() && members.iter().all(kvstore::MemberState::is_well);
+    let is_well = own_fault.is_none() && members.iter().all(kvstore::MemberState::is_well);
     let level = if is_well { State::Ok } else { State::Warning };
     (!msg.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
 }

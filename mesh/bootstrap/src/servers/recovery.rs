@@ -172,7 +172,7 @@ fn known_hosts(layout: &Layout) -> Result<BTreeSet<String>> {
     let (root, options) = (admin_config(layout)?, files::read(&layout.store())?.unwrap_or_default());
     let first_members = options.lines().filter_map(|line| line.strip_prefix(INITIAL_CLUSTER));
     let first_members = first_members.flat_map(|list| list.split(',')).map(str::to_owned);
-    let peers = files::read(&layout.pki().join(STORE_PEERS))?.unwrap_or_default();
+    let peers = noted_peers(&layout.pki())?;
     let noted = first_members.chain(peers.lines().map(str::to_owned));
     let urls = kvstore::known_endpoints(&root).into_iter().chain(root.endpoints.clone()).chain(noted);
     Ok(urls.map(|url| host_of(&url).to_owned()).collect())
@@ -188,6 +188,11 @@ pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
     Ok(text.lines().filter_map(|line| u64::from_str_radix(line.trim(), 16).ok()).collect())
 }
 
+/// The peer URLs of the members, a line each.
+pub(super) fn noted_peers(pki: &Path) -> Result<String> {
+    Ok(files::read(&pki.join(STORE_PEERS))?.unwrap_or_default())
+}
+
 /// The latest first.
 pub(super) fn removed_peers(pki: &Path) -> Result<Vec<String>> {
     let text = files::read(&pki.join(REMOVED_PEERS))?.unwrap_or_default();
@@ -201,7 +206,7 @@ pub(crate) fn note_move(pki: &Path, Move { old, new }: Move) -> Result<()> {
 
 /// Notes the members that one has named as it stopped. This server's files may be older than they are.
 pub(super) fn note_former_peers(pki: &Path, urls: &[String]) -> Result<()> {
-    let known = [removed_peers(pki)?.join("\n"), files::read(&pki.join(STORE_PEERS))?.unwrap_or_default()].join("\n");
+    let known = [removed_peers(pki)?.join("\n"), noted_peers(pki)?].join("\n");
     let is_new = |url: &&String| known.lines().all(|line| line != *url) && host_of(url).parse::<IpAddr>().is_ok();
     let new: Vec<&str> = urls.iter().filter(is_new).map(String::as_str).collect();
     note_removed(pki, &new.join("\n"), "")
@@ -219,7 +224,7 @@ fn note_removed(pki: &Path, before: &str, after: &str) -> Result<()> {
 pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
     let list = store.member_list().await?;
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
-    let before = files::read(&pki.join(STORE_PEERS))?.unwrap_or_default();
+    let before = noted_peers(pki)?;
     if admits_servers(pki) && before != peers {
         note_removed(pki, &before, &peers)?;
         files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
