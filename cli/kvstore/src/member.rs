@@ -91,7 +91,10 @@ fn line(member: &Member) -> String {
 }
 
 fn find(members: &[Member], wanted: &str) -> Result<u64> {
-    let is_meant = |member: &&Member| member.name() == wanted || Ok(member.id()) == u64::from_str_radix(wanted, 16);
+    let is_meant = |member: &&Member| {
+        // `alarm list` has IDs in decimal, as in etcdctl.
+        member.name() == wanted || [u64::from_str_radix(wanted, 16), wanted.parse()].contains(&Ok(member.id()))
+    };
     match members.iter().filter(is_meant).collect::<Vec<_>>()[..] {
         [one] => Ok(one.id()),
         [] => bail!("there is no member {wanted:?}: `causeway kvstore member list` shows names and IDs"),

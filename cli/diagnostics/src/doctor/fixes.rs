@@ -72,7 +72,7 @@ impl Platform {
             }
             _ if problem.contains("for the alarm") => {
                 "causeway kvstore alarm list    # on a server; for NOSPACE make room and run `causeway kvstore alarm disarm`, for \
-                 CORRUPT replace that member"
+                 CORRUPT replace that member; member 0 means that too few run to tell which"
                     .to_owned()
             }
             Self::Host if problem.ends_with("has no leader") => {

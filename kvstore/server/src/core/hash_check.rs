@@ -9,6 +9,8 @@ use super::{Core, Job, entry::Kind, hash::HashJob, message::StateHash, state::CO
 /// A member may miss a hash by a restart or a snapshot. One that misses so many in a row, for so many elections, applies nothing.
 const MOST_MISSED: u32 = 3;
 const MISSED_ELECTIONS: u32 = 60;
+/// Whom the alarm names while no majority has the same hash, as in etcd.
+const NOBODY: u64 = 0;
 
 #[derive(Default)]
 pub(super) struct HashCheck {
@@ -69,14 +71,17 @@ impl Core {
         if count(own) == hashes.len() || self.peers.rows.iter().any(is_awaited) {
             return;
         }
-        // Without a majority nobody can be blamed, which etcd says by the member ID 0.
         let wrong: Vec<u64> = match hashes.iter().find(|(_, hash)| count(*hash) > hashes.len() / 2) {
             Some((_, right)) => hashes.iter().filter(|(_, hash)| hash != right).map(|(id, _)| *id).collect(),
-            None => vec![0],
+            None => vec![NOBODY],
         };
         self.hash_check.alarmed = own.index;
-        for member in wrong {
-            self.submit_alarm(now, (CORRUPT, member), true, false);
+        for member in &wrong {
+            self.submit_alarm(now, (CORRUPT, *member), true, false);
+        }
+        // It would outlive the removal of those that are named now.
+        if wrong != [NOBODY] && self.state.alarms.contains(&(CORRUPT, NOBODY)) {
+            self.submit_alarm(now, (CORRUPT, NOBODY), false, false);
         }
     }
 

@@ -127,6 +127,21 @@ fn a_member_whose_data_differs_is_named_in_an_alarm() {
     three.ask(leader, write("1"), 9).unwrap().unwrap();
 }
 
+/// Regression: the alarm without a name stayed, and refused all writes after the cure.
+#[test]
+fn an_alarm_gets_its_name_when_the_third_member_is_back() {
+    let mut three = Three::new(None);
+    let [leader, wrong, away] = three.roles();
+    let Machine { core, now, .. } = &mut three.machines[wrong];
+    core.state.apply(*now, 1, &Principal::Store, &Write::Put(put("only here"))).unwrap();
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(away)));
+    three.pass(Options::default().hash_every);
+    assert_eq!(three.alarms(leader), [(CORRUPT, 0)]);
+    three.change = Box::new(|_| true);
+    three.pass(Options::default().hash_every);
+    assert_eq!(three.alarms(leader), [(CORRUPT, id(wrong))]);
+}
+
 #[test]
 fn a_member_that_gives_no_hash_is_named_in_an_alarm_unless_it_is_down() {
     let mut three = Three::new(None);
