@@ -18,6 +18,8 @@ pub const VALIDITY: Duration = Duration::from_secs(10 * 365 * 86_400);
 
 /// Certificates are valid from an hour before their creation, because the clocks of hosts differ.
 pub(crate) const SKEW: Duration = Duration::from_secs(3600);
+/// Those of [`VALIDITY`] are valid from a year before. A server whose clock is behind would otherwise refuse all hosts, and work for itself.
+pub(crate) const LONG_SKEW: Duration = Duration::from_secs(365 * 86_400);
 /// Authorities are valid from 2026 on. One that a wrong clock had dated ahead could not be replaced, since tokens have its hash.
 const AUTHORITIES_BEGIN: Duration = Duration::from_secs(1_767_225_600);
 
@@ -230,7 +232,7 @@ fn shape(params: &mut CertificateParams, name: &str, purposes: &[Purpose], valid
 
 fn date(params: &mut CertificateParams, validity: Duration) {
     let now = SystemTime::now();
-    params.not_before = (now - SKEW).into();
+    params.not_before = (now - if validity < VALIDITY { SKEW } else { LONG_SKEW }).into();
     // The limit keeps the date within what a certificate can say, whatever the validity of one that is renewed.
     params.not_after = (now + validity.min(10 * VALIDITY)).into();
 }

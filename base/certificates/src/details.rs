@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use rustls::pki_types::{CertificateDer, pem::PemObject};
 use x509_parser::prelude::{ASN1Time, FromDer, X509Certificate};
 
-use crate::authority::{SKEW, fingerprint};
+use crate::authority::{LONG_SKEW, SKEW, VALIDITY, fingerprint};
 use crate::{Purpose, names_of};
 
 /// The fields of one certificate.
@@ -72,10 +72,11 @@ impl Details {
         fingerprint(&self.der)
     }
 
-    /// For how long it was issued, without the hour by which ours are dated back.
+    /// For how long it was issued, without the time by which ours are dated back.
     pub fn validity(&self) -> Duration {
         let whole = self.not_after.duration_since(self.not_before).unwrap_or_default();
-        whole.checked_sub(SKEW).filter(|rest| !rest.is_zero()).unwrap_or(whole)
+        let skew = if whole < VALIDITY + LONG_SKEW { SKEW } else { LONG_SKEW };
+        whole.checked_sub(skew).filter(|rest| !rest.is_zero()).unwrap_or(whole)
     }
 
     /// Whether half of its validity has passed. The other half is the time to repair a renewal that fails.

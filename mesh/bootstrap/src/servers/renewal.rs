@@ -81,7 +81,7 @@ mod tests {
         let layout = Layout { config: folder.path().to_owned(), ..Layout::default() };
         files::folder(&layout.pki()).unwrap();
         let (authority, pair) = Authority::create("alpha").unwrap();
-        let today = runtime::wall() - Duration::from_secs(2 * 86_400);
+        let today = runtime::wall() - Duration::from_secs(366 * 86_400);
         let store = authority.issue("store", &["192.0.2.1".to_owned()], certificates::Purpose::Server).unwrap();
         let mut writer = Writer::new(&layout);
         writer.replace_pair("ca", &pair).unwrap();
@@ -103,7 +103,7 @@ mod tests {
         super::super::issue_member(&mut writer, &layout, [192, 0, 2, 1].into(), &"a1".parse().unwrap()).unwrap();
         let read = || PAIRS.map(|name| Details::first(&files::read(&layout.pair(name).0).unwrap().unwrap()).unwrap());
         let (now, year) = (runtime::wall(), Duration::from_secs(365 * 86_400));
-        for (at, is_renewed) in [(now + 4 * year, false), (now + 6 * year, true), (now - year, true)] {
+        for (at, is_renewed) in [(now + 4 * year, false), (now + 6 * year, true), (now - 2 * year, true)] {
             let before = read();
             renew(&layout.pki(), at).unwrap();
             for (old, new) in before.iter().zip(read()) {

@@ -45,7 +45,8 @@ impl Mishap {
             Self::OldDisk,
             Self::EmptyDisk,
             Self::FullDisk,
-            Self::WrongClock { hours: 48 },
+            // So far that the certificates which it issues are not valid yet for the others.
+            Self::WrongClock { hours: 400 * 24 },
             Self::WrongClock { hours: -48 },
             Self::NewAddress,
             Self::Recover { flags: "" },
