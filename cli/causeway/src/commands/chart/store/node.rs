@@ -78,10 +78,13 @@ impl Node {
         let taints: Vec<&str> = taints.filter_map(|taint| taint["key"].as_str()).collect();
         let is_tainted = taints.iter().any(|key| selector.harmless_taint.iter().all(|harmless| harmless != key));
         let is_removed = !metadata["deletionTimestamp"].is_null() || taints.iter().any(|key| LEAVING.contains(key));
-        let takes_no_pod = object["spec"]["unschedulable"] == true || (is_tainted && selector.only_harmless_taints);
+        let is_down = conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown");
+        // Clouds and repair tools taint a node that is down, and it may still return.
+        let is_kept_for_others = is_tainted && selector.only_harmless_taints && !is_down;
+        let takes_no_pod = object["spec"]["unschedulable"] == true || is_kept_for_others;
         Self {
             is_excluded: is_other || !selector.node_label.iter().all(has),
-            is_down: conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown"),
+            is_down,
             is_leaving: is_removed || takes_no_pod,
             is_worker: labels[CONTROL_PLANE].is_null(),
             is_tainted,

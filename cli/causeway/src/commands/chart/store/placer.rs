@@ -151,6 +151,7 @@ impl Placer {
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
         let missing = missing.or_else(|| plan.has_no_place().then(|| "no Node fits store.nodeSelector".to_owned()));
         let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
+        let stuck = stuck.map(|stuck| [stuck].into_iter().chain(plan.coming_loss()).collect::<Vec<_>>().join("; "));
         record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
         match missing {
             Some(missing) => bail!(missing),

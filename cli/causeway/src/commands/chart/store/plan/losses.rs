@@ -16,6 +16,21 @@ impl Plan<'_> {
         })
     }
 
+    /// What will be lost if the store stays silent, in words.
+    pub(in super::super) fn coming_loss(&self) -> Option<String> {
+        let later = Plan { is_silent: true, ..*self };
+        later.given_up().map(|node| {
+            format!(
+                "the member on {node} must leave, and its data is given up when the store has been silent for five minutes. To keep \
+                 it, start that node, or uncordon it and let the chart's values allow it"
+            )
+        })
+    }
+
+    fn given_up(&self) -> Option<&String> {
+        self.members.keys().find(|name| self.nodes.get(*name).is_some_and(|node| self.is_given_up(node)))
+    }
+
     fn loss_of_last_copy(&self, next: &Members) -> Option<String> {
         let has_own_writes = |member: &Member| member.disk.as_ref().is_some_and(|disk| disk.has_own_writes);
         let mut given_up = self.members.iter().filter(|(node, member)| !is_among(next, node, member));
@@ -30,9 +45,13 @@ impl Plan<'_> {
         let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
         let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
         match origin {
-            Origin::Nothing if voters > 0 => {
-                Some("the store began empty, because no member's disk was left".to_owned())
-            }
+            Origin::Nothing if voters > 0 => Some(match self.given_up() {
+                Some(silent) => format!(
+                    "the store began empty, because the member on {silent} did not hand its data over. That is in \
+                     /var/lib/causeway-store there"
+                ),
+                None => "the store began empty, because no member's disk was left".to_owned(),
+            }),
             Origin::OwnDisk if voters > 1 && heard <= voters / 2 => Some(format!(
                 "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
             )),

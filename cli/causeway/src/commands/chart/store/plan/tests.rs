@@ -333,6 +333,16 @@ fn a_founding_that_may_lose_writes_is_told() {
     }
 }
 
+/// Regression: the taint that a cloud gives a stopped machine emptied the store, and the notice said that no disk was left.
+#[test]
+fn the_only_disk_is_given_up_only_on_a_node_that_leaves_and_with_a_warning() {
+    check(&[(1, "a voter down gpu evictable silent, b", "a"), (1, "a voter down cordoned silent, b", "b!")]);
+    assert_eq!(with_plan(1, "a voter down gpu evictable, b", |plan| plan.coming_loss()), None);
+    assert!(with_plan(1, "a voter down cordoned, b", |plan| plan.coming_loss()).unwrap().contains("member on a"));
+    let loss = with_plan(1, "a voter down cordoned silent, b", |plan| plan.loss_by(&plan.founder().unwrap()));
+    assert!(loss.unwrap().contains("the member on a did not hand its data over"));
+}
+
 /// Regression: it was replaced like any other, and nothing told of its writes.
 #[test]
 fn the_writes_of_a_member_that_was_ahead_are_not_lost_in_silence() {
