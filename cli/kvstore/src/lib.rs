@@ -181,7 +181,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// Such a member refuses all that this client asks, but tells a `member_client` what it has.
-async fn lacks_leader(client: &mut etcd_client::Client) -> bool {
+pub async fn lacks_leader(client: &mut etcd_client::Client) -> bool {
     client.status().await.is_err_and(|error| error.to_string().contains("no leader"))
 }
 

@@ -2,6 +2,8 @@
 
 use anyhow::Result;
 use cli_support::kubernetes::{Cluster, items};
+use croner::Cron;
+use jiff::tz::Offset;
 use jiff::{SignedDuration, Timestamp};
 use serde_json::Value;
 
@@ -23,6 +25,9 @@ pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
     }
     if cron_job["spec"]["suspend"] == true {
         store.notices.add(CRON_JOB, "the CronJob is suspended, so no backups are made".to_owned());
+    } else if jobs.iter().all(|job| end_of(job).is_some()) && is_overdue(&cron_job, Timestamp::now()) {
+        let advice = format!("see `kubectl describe cronjob/{CRON_JOB}`");
+        store.errors.add(CRON_JOB, format!("a backup is due but has no Job, and {}: {advice}", last_good(&cron_job)));
     }
     for job in jobs.iter().filter(|job| end_of(job).is_none()) {
         let name = job["metadata"]["name"].as_str().unwrap_or_default();
@@ -65,6 +70,30 @@ fn is_stuck(job: &Value, pods: &[Value], now: Timestamp) -> bool {
     let created = job["metadata"]["creationTimestamp"].as_str().and_then(|time| time.parse::<Timestamp>().ok());
     let is_late = created.is_some_and(|created| now.duration_since(created) > STARTS_WITHIN);
     is_late && pods.iter().all(|pod| pod["status"]["phase"] == "Pending")
+}
+
+/// Whether its last Job is older than the schedule allows, as when a quota or a webhook refuses Jobs.
+fn is_overdue(cron_job: &Value, now: Timestamp) -> bool {
+    let last = cron_job["status"]["lastScheduleTime"].as_str().or(cron_job["metadata"]["creationTimestamp"].as_str());
+    let Some(last) = last.and_then(|time| time.parse::<Timestamp>().ok()) else { return false };
+    let Some(pause) = longest_pause(cron_job["spec"]["schedule"].as_str().unwrap_or_default(), last) else {
+        return false;
+    };
+    // A twentieth of a day covers the hour in which summer time ends.
+    now.duration_since(last) > pause + STARTS_WITHIN.max(pause / 20)
+}
+
+/// From `last` to the next time of the schedule. That counts in the controller's time zone, which may be any.
+fn longest_pause(schedule: &str, last: Timestamp) -> Option<SignedDuration> {
+    if let Some(interval) = schedule.strip_prefix("@every ") {
+        return interval.trim().parse().ok();
+    }
+    let schedule: Cron = schedule.parse().ok()?;
+    let pause_at = |half_hours: i32| {
+        let local = Offset::from_seconds(half_hours * 1800).ok()?.to_datetime(last);
+        Some(schedule.find_next_occurrence(&local, false).ok()?.duration_since(local))
+    };
+    (-24..=28).filter_map(pause_at).max()
 }
 
 /// A Job fails only after many attempts, or half an hour.
@@ -116,6 +145,23 @@ mod tests {
         let pod = |phase| [json!({"status": {"phase": phase}})];
         assert!(is_stuck(&job, &[], late) && is_stuck(&job, &pod("Pending"), late));
         assert!(!is_stuck(&job, &[], soon) && !is_stuck(&job, &pod("Running"), late));
+    }
+
+    /// Regression: a quota refused each Job, and the status was OK.
+    #[test]
+    fn a_backup_is_overdue_by_its_schedule_in_any_time_zone() {
+        let last: Timestamp = "2027-01-01T18:00:00Z".parse().unwrap();
+        for (schedule, in_time, overdue) in [
+            ("* * * * *", 2, 4),
+            ("0 * * * *", 62, 64),
+            ("0 3 * * *", 25 * 60, 26 * 60),
+            ("@every 1h30m", 90, 100),
+            ("@hourly", 62, 64),
+        ] {
+            let cron_job = json!({"spec": {"schedule": schedule}, "status": {"lastScheduleTime": last.to_string()}});
+            let after = |minutes| is_overdue(&cron_job, last + SignedDuration::from_mins(minutes));
+            assert!(!after(in_time) && after(overdue), "{schedule}");
+        }
     }
 
     /// Regression: every backup failed, and the status was OK.
