@@ -48,14 +48,12 @@ fn finding(peer: &PeerPath, options: &Options, config: &api::Config, platform: &
             let message = format!(
                 "{name} answers neither ping nor TCP port {port}: it is down, or the network between the nodes is{closed}"
             );
+            let advice = platform.remove_node(node, cluster);
             error(
                 Layer::Node,
                 cluster,
                 message,
-                format!(
-                    "ip route get {ip}    # if the node is gone for good: causeway node remove {node}, in {cluster}; \
-                     if it ran the store, first see \"The first host is gone\" in docs/troubleshooting.md"
-                ),
+                format!("ip route get {ip}    # if the node is gone for good: {advice}"),
             )
         }
         (_, None, ..) => {

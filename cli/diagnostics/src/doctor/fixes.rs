@@ -33,7 +33,11 @@ impl Platform {
     pub(super) fn own_store(&self, layer: Layer) -> String {
         match (layer, self) {
             (Layer::Staleness, _) => self.restart("causeway-operator", "causeway-operator", "this cluster"),
-            (Layer::Tcp | Layer::Store, _) => {
+            (Layer::Tcp | Layer::Store, Self::Kubernetes(namespace)) => format!(
+                "kubectl -n {namespace} get pods -l k8s-app=causeway-store -o wide    # start their nodes, or delete a Node that is \
+                 lost for good; nodes must reach the store's port"
+            ),
+            (Layer::Tcp | Layer::Store, Self::Host) => {
                 self.restart("causeway-store", "causeway-store", "this cluster") + "; nodes must reach its port"
             }
             (_, Self::Host) => {
@@ -44,6 +48,16 @@ impl Platform {
                 helm(namespace, "etcd.endpoints[0]=URL", "this cluster")
                     + ", or renew the certificates that are named above"
             }
+        }
+    }
+
+    pub(super) fn remove_node(&self, node: &str, cluster: &str) -> String {
+        match self {
+            Self::Host => format!(
+                "causeway node remove {node}, in {cluster}; if it ran the store, first see \"The first host is gone\" in \
+                 docs/troubleshooting.md"
+            ),
+            Self::Kubernetes(_) => format!("kubectl delete node {node}, in {cluster}"),
         }
     }
 
