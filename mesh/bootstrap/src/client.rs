@@ -83,6 +83,14 @@ pub enum JoinError {
         "{0} does not accept the token for a server: `causeway token --server` there prints the one that is needed"
     )]
     WrongServerToken(Address),
+    /// The server has sent an empty file in the place of a key.
+    #[error("nothing is changed: {address} has lost pki/{name}, so ask another server")]
+    LostKey {
+        /// The server.
+        address: Address,
+        /// The file.
+        name: &'static str,
+    },
     /// The server returned another error.
     #[error("{0} refuses: {1}")]
     Refused(Address, String),
@@ -171,9 +179,7 @@ pub async fn fetch_server_kit(
     });
     let kit: ServerKit = kit?;
     match kit.lost_key() {
-        Some(name) => {
-            Err(anyhow::anyhow!("nothing is changed: {address} has lost pki/{name}, so ask another server").into())
-        }
+        Some(name) => Err(JoinError::LostKey { address: address.clone(), name }),
         None => Ok((kit, local)),
     }
 }
