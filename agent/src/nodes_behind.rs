@@ -25,7 +25,8 @@ pub(crate) async fn run(Inputs { cluster, nodes, applied, alarms }: Inputs) {
                 Change::Delete(row) => behind.remove(&row.node.name),
             }
         }
-        let has_objects = || applied.snapshot().iter().any(|object| object.json.is_some());
+        let has_objects =
+            || applied.snapshot().iter().any(|object| matches!(object.value, tables::AppliedValue::Json(_)));
         let message =
             behind.summary().map(|summary| match behind.without_applied_objects().filter(|_| has_objects()) {
                 Some(loss) => format!("{summary}; {loss}"),
