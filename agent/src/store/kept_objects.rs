@@ -9,8 +9,8 @@ use std::sync::Arc;
 use kvstore::{Backend, Event, Following};
 use model::{ClusterName, NodeName};
 use statedb::{Reader, Writer};
-use tables::{Alarm, AppliedObject, Export, KeptObject};
-use wire::own;
+use tables::{Alarm, AppliedObject, AppliedValue, Export, KeptObject};
+use wire::own::{self, Kept};
 
 const ALARM: &str = "k8s/applied-elsewhere";
 
@@ -24,8 +24,8 @@ pub(super) struct Inputs {
     pub(super) alarms: Writer<Alarm>,
 }
 
-/// The names of the objects that each host keeps.
-type Reports = BTreeMap<NodeName, Vec<Arc<str>>>;
+/// The objects that each host keeps.
+type Reports = BTreeMap<NodeName, Vec<Kept>>;
 
 /// Runs until the future is dropped.
 pub(super) async fn run(inputs: Inputs) {
@@ -79,16 +79,24 @@ impl Inputs {
             return;
         }
         // An empty value replaces what an earlier run has left under the lease that this one has inherited.
-        let value = own::encode_kept_objects(kept.iter().map(|object| &*object.name)).into();
+        let objects = kept
+            .iter()
+            .map(|object| Kept { name: Arc::clone(&object.name), preceding_delete: object.preceding_delete });
+        let value = own::encode_kept_objects(objects).into();
         self.exports.upsert(Export { key, value, leased: true });
     }
 
     fn compare(&self, reports: &Reports) {
         let (applied, kept) = (self.applied.snapshot(), self.kept.snapshot());
-        let is_unknown = |name: &&Arc<str>| applied.get(name).is_none() && kept.get(name).is_none();
+        let is_lacking = |object: &Kept| {
+            applied.get(&object.name).is_none_or(
+                |row| matches!(row.value, AppliedValue::Deleted { unix_secs } if object.outlives(unix_secs)),
+            )
+        };
+        let is_unknown = |object: &&Kept| is_lacking(object) && kept.get(&object.name).is_none();
         let mut others = reports.iter().filter(|(node, _)| **node != self.node);
-        match others.find_map(|(node, names)| Some((node, names.iter().find(is_unknown)?))) {
-            Some((node, name)) => {
+        match others.find_map(|(node, objects)| Some((node, objects.iter().find(is_unknown)?))) {
+            Some((node, Kept { name, .. })) => {
                 let message = format!("not in force here: {}", k8s::only_on_host(node.as_str(), name));
                 self.alarms.upsert(Alarm::new(ALARM, message));
             }

@@ -16,7 +16,7 @@ use statedb::{Change, Changes, Reader, Writer};
 use tables::{Alarm, AppliedObject, AppliedValue, KeptObject};
 
 use crate::api_server::WatchedKind;
-use crate::applied_after::{is_deleted_by, take_preceding_delete};
+use crate::applied_after::{is_deleted_by, preceding_delete, take_preceding_delete};
 use crate::applied_copy::{APPLIED_COPY, AppliedCopy, State};
 use crate::excerpt::harmless;
 use crate::kinds::is_namespaced;
@@ -181,7 +181,8 @@ impl AppliedFollower {
             self.kept.write(|txn| {
                 txn.retain(|kept| self.missing.contains(&kept.name));
                 for name in &self.missing {
-                    txn.upsert(KeptObject { name: Arc::clone(name) });
+                    let preceding_delete = self.objects.get(name).and_then(preceding_delete);
+                    txn.upsert(KeptObject { name: Arc::clone(name), preceding_delete });
                 }
             });
         }

@@ -8,7 +8,7 @@ use serde_json::Value;
 const ANNOTATION: &str = "causeway/applied-after-delete";
 
 /// The time of the last delete before this object, in seconds since 1970.
-fn preceding_delete(object: &Value) -> Option<u64> {
+pub(crate) fn preceding_delete(object: &Value) -> Option<u64> {
     object["metadata"]["annotations"][ANNOTATION].as_str()?.parse().ok()
 }
 

@@ -2,26 +2,29 @@
 //!
 //! The mark is an empty file that only changes its name, because that still works on a full disk.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use serde_json::{Value, json};
+use tables::KeptObject;
 
 use crate::applied::applied_name;
+use crate::applied_after::preceding_delete;
 
 /// The name of an agent's copy, in its `--lib-dir`.
 pub const APPLIED_COPY: &str = "applied.json";
 
-/// The names that the objects of a copy have in the store. An agent that has seen none has no copy.
+/// The objects of a copy, by the names that they have in the store. An agent that has seen none has no copy.
 ///
 /// # Errors
 ///
 /// When the file cannot be read, or is damaged.
-pub fn names_in_copy(path: &Path) -> io::Result<BTreeSet<Arc<str>>> {
-    Ok(read(path)?.into_keys().collect())
+pub fn objects_in_copy(path: &Path) -> io::Result<Vec<KeptObject>> {
+    let kept = |(name, object): (_, Value)| KeptObject { name, preceding_delete: preceding_delete(&object) };
+    Ok(read(path)?.into_iter().map(kept).collect())
 }
 
 fn read(path: &Path) -> io::Result<BTreeMap<Arc<str>, Value>> {
@@ -130,8 +133,11 @@ mod tests {
         copy.confirm();
         assert_eq!(at_next_start(), State::Current);
         assert_eq!(copy.read()["Namespace/a"], object);
-        assert_eq!(names_in_copy(&path).unwrap(), ["Namespace/a".into()].into());
+        assert_eq!(
+            objects_in_copy(&path).unwrap(),
+            [KeptObject { name: "Namespace/a".into(), preceding_delete: None }]
+        );
         fs::write(&path, "{").unwrap();
-        names_in_copy(&path).unwrap_err();
+        objects_in_copy(&path).unwrap_err();
     }
 }

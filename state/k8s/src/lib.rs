@@ -62,7 +62,7 @@ pub use api_objects::ApiServer;
 pub use api_server::{ApiServerOptions, Connection, ConnectionError, PodCidrError, RequestError, WatchedKind};
 pub use applied::{Applied, applied_form, applied_name, is_applied, only_on_host};
 pub use applied_after::{is_deleted_by, set_preceding_delete, take_preceding_delete};
-pub use applied_copy::{APPLIED_COPY, names_in_copy};
+pub use applied_copy::{APPLIED_COPY, objects_in_copy};
 pub use current::Tables;
 pub use derived::{derived_name, short_hash};
 pub use directory::APPLIED_FOR_0_2;

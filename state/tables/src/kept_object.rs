@@ -11,6 +11,8 @@ use statedb::Row;
 pub struct KeptObject {
     /// As in [`AppliedObject`](crate::AppliedObject).
     pub name: Arc<str>,
+    /// When an earlier object of that name was deleted, as Unix time.
+    pub preceding_delete: Option<u64>,
 }
 
 impl Row for KeptObject {

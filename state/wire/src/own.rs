@@ -20,7 +20,7 @@ pub use exposure::{
     service_exposures_prefix,
 };
 pub use objects::{
-    decode_deleted_object, decode_kept_objects, encode_deleted_object, encode_kept_objects, kept_objects_key,
+    Kept, decode_deleted_object, decode_kept_objects, encode_deleted_object, encode_kept_objects, kept_objects_key,
     kept_objects_prefix, objects_prefix,
 };
 pub use services::{

@@ -131,6 +131,8 @@ fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
         says(host, "causeway status || true", |status| status.contains("lacks CiliumNetworkPolicy/default/web"))?;
     }
     is_in_force(hosts)?;
+    a2.run("systemctl restart causeway-agent")?;
+    says(a1, "causeway kvstore get causeway/v1/alpha/kept-objects/a2 || true", |kept| kept.contains("web@"))?;
     a1.run("causeway apply -f /var/lib/causeway/applied.json; causeway apply --diff -f objects")?;
     says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
 }

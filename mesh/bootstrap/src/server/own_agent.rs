@@ -3,7 +3,7 @@
 //! No host may join while a wiped or restored store lacks what is in force on a host. It would leave pods open that a policy closes, and
 //! could not know it.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,6 +13,7 @@ use anyhow::{Context, Result, bail, ensure};
 use clustermesh::WriteBack;
 use kvstore::{Backend, Range};
 use model::{ClusterName, ClusterOptions, Defaults, NodeName};
+use wire::own::Kept;
 
 use super::failover;
 use crate::defaults::{defaults_in, lib_dir_of};
@@ -93,16 +94,16 @@ impl OwnAgent {
     /// Only the administrator writes them back, because the loss may have taken a delete along.
     async fn check_applied_objects(&self, copy: &Path) -> Result<()> {
         let unreadable = || format!("read {}; remove it if the store has all applied objects", copy.display());
-        let mut missing: BTreeSet<Arc<str>> = k8s::names_in_copy(copy).with_context(unreadable)?;
-        if missing.is_empty() {
+        let own = k8s::objects_in_copy(copy).with_context(unreadable)?;
+        if own.is_empty() {
             return Ok(());
         }
         let prefix = wire::own::objects_prefix(&self.cluster);
         let listed = kvstore::list(&*self.store, prefix.clone(), 0).await.context("list the applied objects")?;
-        for kv in &listed.kvs {
-            missing.remove(&*String::from_utf8_lossy(&kv.key[prefix.len()..]));
-        }
-        let Some(first) = missing.first() else { return Ok(()) };
+        let stored: BTreeMap<_, _> = listed.kvs.iter().map(|kv| (&kv.key[prefix.len()..], &kv.value[..])).collect();
+        let own = own.into_iter().map(|object| Kept { name: object.name, preceding_delete: object.preceding_delete });
+        let missing: Vec<_> = own.filter(|kept| kept.is_lacking(stored.get(kept.name.as_bytes()).copied())).collect();
+        let Some(Kept { name: first, .. }) = missing.first() else { return Ok(()) };
         bail!(
             "the cluster's store lacks {} of the applied objects, such as {first}, so they would not be in force on this host. On \
              the first host, `causeway apply -f {}` writes them back, and `causeway delete --force KIND NAME` removes one",
@@ -117,12 +118,13 @@ impl OwnAgent {
         let reports = kvstore::list(&*self.store, prefix.clone(), 0).await.context("list what the hosts have kept")?;
         for kv in &reports.kvs {
             let host = wire::key::name_after(&prefix, &kv.key).and_then(|name| NodeName::try_new(name).ok());
-            let (Some(host), Some(name)) = (host, wire::own::decode_kept_objects(&kv.value).into_iter().next()) else {
+            let (Some(host), Some(kept)) = (host, wire::own::decode_kept_objects(&kv.value).into_iter().next()) else {
                 continue;
             };
-            let key = wire::own::objects_prefix(&self.cluster) + &name;
+            let key = wire::own::objects_prefix(&self.cluster) + &kept.name;
             let stored = self.store.range(Range::key(key)).await.context("read an applied object")?;
-            ensure!(!stored.kvs.is_empty(), k8s::only_on_host(host.as_str(), &name));
+            let is_lacking = kept.is_lacking(stored.kvs.first().map(|kv| &kv.value[..]));
+            ensure!(!is_lacking, k8s::only_on_host(host.as_str(), &kept.name));
         }
         Ok(())
     }
