@@ -153,6 +153,8 @@ impl Recovery {
             }
             Source::Nothing => Some(EMPTY_REVISION),
         };
+        // The start would renew them too, and the member would then stop those that it could not ask.
+        bootstrap::renew_early_certificates(layout)?;
         let mut survey = Survey::take(layout).await?;
         if may_change_soon(&survey.members) {
             tokio::time::sleep(ELECTION).await;

@@ -27,8 +27,10 @@ impl Survey {
         let tls = peer_tls(layout);
         let (members, answers) =
             tokio::join!(bootstrap::ask_members(layout), kvstore_server::ask_at_peer_ports(&tls, urls));
-        // Without certificates that it can use, this server stops nobody at a peer port either.
-        let answers = answers.unwrap_or_default();
+        let (answers, unusable) = match answers {
+            Ok(answers) => (answers, None),
+            Err(error) => (Vec::new(), Some(error)),
+        };
         let own_name = bootstrap::member_name(layout)?;
         let mut survey = Self { members: members?, ..Self::default() };
         for server in servers {
@@ -53,6 +55,9 @@ impl Survey {
                 }
                 Some(Err(_)) | None => survey.silent.push(server.host),
             }
+        }
+        if let Some(error) = unusable.filter(|_| !survey.silent.is_empty()) {
+            survey.obstacle = Some(format!("the other members may work, but this server cannot ask them ({error})"));
         }
         Ok(survey)
     }
