@@ -94,6 +94,9 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
                 move_store(&mut writer, layout, &options.node, Move { old, new })?;
                 moved_from = Some(old);
             }
+            if let Ok(address) = address.parse() {
+                crate::servers::issue_lost(&mut writer, layout, &options.node, address)?;
+            }
             // A cluster without users in its store gets them once an administrator has created the list of its hosts,
             // because nothing else knows all of them.
             if hosts::place(&layout.pki()).exists() {

@@ -34,6 +34,7 @@ use crate::first_host::{STORE_PORT, Writer, host_of, store_certificate};
 use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
+pub(crate) use own_keys::issue_lost;
 pub use own_keys::{lost_key, replace_lost_keys};
 pub(crate) use own_member::OwnMember;
 pub use own_member::member_name;

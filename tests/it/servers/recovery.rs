@@ -82,10 +82,9 @@ fn a_majority_that_does_not_answer_here_is_left_alone(hosts: &Hosts) -> Result<(
     a3.run("systemctl stop causeway-store")?;
     refuses(a3, "causeway recover", "nothing is changed: the store works")?;
     // Regression: without certificates that it could use, it took them for lost.
-    a3.run("mv /etc/causeway/pki/member-client.crt /srv")?;
+    a3.run("rm /etc/causeway/pki/member-client.crt")?;
     refuses(a3, "causeway recover", "this server cannot ask them")?;
-    a3.run("mv /srv/member-client.crt /etc/causeway/pki")?;
-    a3.run("iptables -D OUTPUT 1; systemctl start causeway-store; causeway status --brief --wait").map(drop)
+    a3.run("iptables -D OUTPUT 1; causeway up; causeway status --brief --wait").map(drop)
 }
 
 /// Regression: the store still listed that server, so `join` started its member, which stopped the working majority.

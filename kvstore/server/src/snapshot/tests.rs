@@ -67,7 +67,7 @@ fn a_database_without_its_checksum_is_taken_when_asked_for() {
     let dir = tempfile::tempdir().unwrap();
     let (whole, bare) = (dir.path().join("whole"), dir.path().join("db"));
     let state = state();
-    let bytes = crate::etcd_file::written(&state);
+    let bytes = etcd_file::written(&state);
     let digest = ring::digest::digest(&ring::digest::SHA256, &bytes);
     fs::write(&whole, [&bytes, digest.as_ref()].concat()).unwrap();
     fs::write(&bare, &bytes).unwrap();

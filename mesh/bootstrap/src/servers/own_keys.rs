@@ -37,9 +37,18 @@ pub fn replace_lost_keys(layout: &Layout, kit: &ServerKit, node: &NodeName, addr
     if lacks("ca") || lacks(MEMBERS_CA) {
         kit.write(layout, KEYS)?;
     }
-    let (mut writer, authority) = (Writer::new(layout), authority(layout, "ca")?);
-    if lacks("member") || lacks("member-client") {
-        issue_member(&mut writer, layout, address, OwnMember::read(layout)?.name.as_ref().unwrap_or(node))?;
+    issue_lost(&mut Writer::new(layout), layout, node, address).map(|()| true)
+}
+
+/// Issues the lost certificates whose authority this server has.
+pub(crate) fn issue_lost(writer: &mut Writer<'_>, layout: &Layout, node: &NodeName, address: Ipv4Addr) -> Result<()> {
+    if lost_key(layout).is_none() {
+        return Ok(());
+    }
+    let lacks = |name| lost_half(layout, name).is_some();
+    let authority = authority(layout, "ca")?;
+    if (lacks("member") || lacks("member-client")) && !lacks(MEMBERS_CA) {
+        issue_member(writer, layout, address, OwnMember::read(layout)?.name.as_ref().unwrap_or(node))?;
     }
     if lacks("store") {
         let networks: Vec<_> = Netlink::open()?.addresses(None)?.into_iter().map(|(_, net)| net).collect();
@@ -50,7 +59,7 @@ pub fn replace_lost_keys(layout: &Layout, kit: &ServerKit, node: &NodeName, addr
             writer.replace_pair(name, &authority.issue(&user, &[], Purpose::Client)?)?;
         }
     }
-    Ok(true)
+    Ok(())
 }
 
 /// Fails if the members have had an authority that is not whole here. They would refuse what a new one signs.
