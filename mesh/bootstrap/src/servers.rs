@@ -297,11 +297,11 @@ pub async fn remove_own_member(layout: &Layout) -> Result<()> {
         }
         anyhow::Ok(())
     };
-    let end = tokio::time::Instant::now() + STORE_TIMEOUT;
+    let end = runtime::now() + STORE_TIMEOUT;
     // While another server leaves, the store may refuse, or lose its leader for a moment.
     loop {
-        let removed = tokio::time::timeout_at(end, remove()).await.context("the store does not answer")?;
-        if removed.is_ok() || tokio::time::Instant::now() + ASKING > end {
+        let removed = tokio::time::timeout_at(end.into(), remove()).await.context("the store does not answer")?;
+        if removed.is_ok() || runtime::now() + ASKING > end {
             return removed;
         }
         tokio::time::sleep(Duration::from_millis(500)).await;
