@@ -1,13 +1,13 @@
 //! Tells an applied object from an earlier one of its name that was deleted.
 //!
-//! A restored store may bring the record of that delete back, which must not remove the later object. So that has the time of the
-//! delete in an annotation. Each delete of a name gets a later time than the one before, whatever the clocks say.
+//! A restored store may bring the record of that delete back, which must not remove the later object. So each object has an
+//! annotation with the time up to which deletes precede it. Its own delete gets a later time, whatever the clocks say.
 
 use serde_json::Value;
 
-const ANNOTATION: &str = "causeway/applied-after-delete";
+const ANNOTATION: &str = "causeway/applied-after";
 
-/// The time of the last delete before this object, in seconds since 1970.
+/// The time up to which deletes are those of earlier objects, in seconds since 1970.
 pub(crate) fn preceding_delete(object: &Value) -> Option<u64> {
     object["metadata"]["annotations"][ANNOTATION].as_str()?.parse().ok()
 }

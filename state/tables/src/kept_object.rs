@@ -11,7 +11,7 @@ use statedb::Row;
 pub struct KeptObject {
     /// As in [`AppliedObject`](crate::AppliedObject).
     pub name: Arc<str>,
-    /// When an earlier object of that name was deleted, as Unix time.
+    /// The Unix time up to which deletes are those of earlier objects of that name.
     pub preceding_delete: Option<u64>,
 }
 

@@ -124,8 +124,9 @@ pub(super) fn they_are_in_backups(hosts: &Hosts) -> Result<()> {
 /// Regression: the policy went without an alarm, also from the copies.
 fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
-    a1.run("causeway delete cnp web; causeway apply -f objects; causeway apply --diff -f objects")?;
-    says(a2, "cat /var/lib/causeway/applied.json", |copy| copy.contains("applied-after-delete"))?;
+    // This store has never had that delete, which has the time of an earlier second.
+    a1.run("sleep 1; sed 's/^metadata: {/&labels: {later: x}, /; s/^metadata:$/&\\n  labels: {later: x}/' objects/policy.yaml | causeway apply -f -")?;
+    says(a2, "cat /var/lib/causeway/applied.json", |copy| copy.contains("later"))?;
     restore(a1, "with-delete")?;
     for host in [a1, a2] {
         says(host, "causeway status || true", |status| status.contains("lacks CiliumNetworkPolicy/default/web"))?;
@@ -133,7 +134,7 @@ fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
     is_in_force(hosts)?;
     a2.run("systemctl restart causeway-agent")?;
     says(a1, "causeway kvstore get causeway/v1/alpha/kept-objects/a2 || true", |kept| kept.contains("web@"))?;
-    a1.run("causeway apply -f /var/lib/causeway/applied.json; causeway apply --diff -f objects")?;
+    a1.run("causeway apply -f /var/lib/causeway/applied.json; causeway apply -f objects")?;
     says(a2, "causeway status || true", |status| !status.contains("k8s/applied"))
 }
 

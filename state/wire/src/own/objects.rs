@@ -24,7 +24,7 @@ const MAX_NAME_BYTES: usize = 400;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kept {
     pub name: Arc<str>,
-    /// When an earlier object of that name was deleted, as Unix time.
+    /// The Unix time up to which deletes are those of earlier objects of that name.
     pub preceding_delete: Option<u64>,
 }
 

@@ -37,7 +37,7 @@ pub(crate) struct Store {
     pub(super) objects: BTreeMap<String, Value>,
     /// The names of objects that were deleted, with the time.
     deleted: BTreeMap<String, u64>,
-    /// The same for those that were applied again.
+    /// The time up to which deletes precede each object. 0.3.0 noted none.
     deleted_before: BTreeMap<String, u64>,
 }
 
@@ -101,21 +101,27 @@ impl Store {
         Ok(store)
     }
 
+    /// The store does not give an empty map of annotations back.
     pub(super) fn has(&self, name: &str, object: &Value) -> bool {
-        self.objects.get(name).is_some_and(|stored| self.stored_form(name, stored) == self.stored_form(name, object))
+        self.objects.get(name).is_some_and(|stored| with_time(stored, Some(0)) == with_time(object, Some(0)))
     }
 
     /// Makes the changes to a host's copy that its agent would make.
     pub(crate) fn renew(&self, copy: &mut BTreeMap<String, Value>) {
         copy.retain(|name, object| self.deleted.get(name).is_none_or(|at| !k8s::is_deleted_by(object, *at)));
         let valid = self.objects.iter().filter(|(name, object)| k8s::applied_name(object) == **name);
-        copy.extend(valid.map(|(name, object)| (name.clone(), self.stored_form(name, object))));
+        copy.extend(
+            valid.map(|(name, object)| (name.clone(), with_time(object, self.deleted_before.get(name).copied()))),
+        );
     }
 
     /// Writes objects, and for `None` that they are deleted. `done` gets the index of each as soon as the store has it.
     pub(super) async fn write(&self, changes: &[(&str, Option<&Value>)], mut done: impl FnMut(usize)) -> Result<()> {
         let value = |name: &str, object: Option<&Value>| match object {
-            Some(object) => self.stored_form(name, object).to_string().into(),
+            // This store need not know each delete that a snapshot has.
+            Some(object) => {
+                with_time(object, self.last_delete(name).max(Some(now().saturating_sub(1)))).to_string().into()
+            }
             None => own::encode_deleted_object(now().max(self.last_delete(name).map_or(0, |at| at.saturating_add(1)))),
         };
         let mut rest = changes.iter().map(|(name, object)| (self.key(name), value(name, *object))).peekable();
@@ -181,17 +187,17 @@ impl Store {
         self.deleted.get(name).or_else(|| self.deleted_before.get(name)).copied()
     }
 
-    fn stored_form(&self, name: &str, object: &Value) -> Value {
-        let mut object = object.clone();
-        if let Some(at) = self.last_delete(name) {
-            k8s::set_preceding_delete(&mut object, at);
-        }
-        object
-    }
-
     fn key(&self, name: &str) -> String {
         own::objects_prefix(&self.cluster) + name
     }
+}
+
+fn with_time(object: &Value, preceding_delete: Option<u64>) -> Value {
+    let mut object = object.clone();
+    if let Some(at) = preceding_delete {
+        k8s::set_preceding_delete(&mut object, at);
+    }
+    object
 }
 
 fn now() -> u64 {
