@@ -70,6 +70,19 @@ impl Users {
         name
     }
 
+    /// The names that stay out.
+    pub(crate) fn revoked(&self) -> impl Iterator<Item = &str> {
+        self.revoked.iter().map(String::as_str)
+    }
+
+    /// Takes a revocation that this file has missed. A later user of the same cluster stays.
+    pub(crate) fn keep_out(&mut self, name: &str) {
+        self.users.retain(|user| user.name != name);
+        if self.revoked().all(|known| known != name) {
+            self.revoked.push(name.to_owned());
+        }
+    }
+
     /// Revokes the access of a cluster.
     ///
     /// # Errors

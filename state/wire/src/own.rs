@@ -245,6 +245,11 @@ pub fn private_by_default_prefix(cluster: &ClusterName) -> String {
 /// The answer that an access has ended.
 pub const MESH_REVOKED: &str = "revoked";
 
+/// An empty key for each revoked user of the API server, whose certificates the authority with this fingerprint has signed.
+pub fn mesh_revoked_prefix(cluster: &ClusterName, authority: &str) -> String {
+    format!("{}mesh-revoked/{authority}/", prefix(cluster))
+}
+
 /// Remote clusters whose access the API server shall end. Whoever asks writes an empty value, and deletes the key when
 /// the API server has answered in it: [`MESH_REVOKED`], or another text if there was no access.
 pub fn mesh_revocations_prefix(cluster: &ClusterName) -> String {
