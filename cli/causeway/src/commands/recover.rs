@@ -190,7 +190,9 @@ impl Recovery {
                 silent.join(", ")
             );
         }
-        eprintln!("{}", losses(members, kept.revision));
+        let is_unasked = own.is_none() && saved.is_some() && kvstore_server::has_member(&data).unwrap_or_default();
+        let stored = if is_unasked { stored_position(&data).await.ok() } else { None };
+        eprintln!("{}", losses(members, stored, kept.revision));
         if !matches!(source, Source::OwnData) {
             eprintln!(
                 "applied objects that the store then lacks stay in force only on the hosts that have them; once such a host is \

@@ -64,11 +64,14 @@ pub(super) fn objection(survey: &Survey, own: Option<Position>) -> Option<String
     ))
 }
 
-pub(super) fn losses(members: &[Answering], kept: i64) -> String {
+/// `stored` is what this server's disk has, if its member does not run.
+pub(super) fn losses(members: &[Answering], stored: Option<Position>, kept: i64) -> String {
     let start = format!("the store goes on from revision {kept}");
-    match members.iter().max_by_key(|member| member.revision).filter(|member| member.revision > kept) {
-        Some(furthest) => {
-            format!("{start}; the writes up to revision {}, which {} has, are lost", furthest.revision, furthest.host)
+    let answered = members.iter().map(|member| (member.revision, member.host.as_str()));
+    match answered.chain(stored.map(|own| (own.revision, "this server"))).max().filter(|(revision, _)| *revision > kept)
+    {
+        Some((revision, holder)) => {
+            format!("{start}; the writes up to revision {revision}, which {holder} has, are lost")
         }
         None => format!("{start}; later writes, if there were any, are lost"),
     }
@@ -125,6 +128,7 @@ mod tests {
         let survivors = [member("own", 5, false), member("a2", 9, false)];
         assert!(objection(&of(&survivors), AT_5).unwrap().contains("run the command there"));
         assert_eq!(objection(&of(&survivors), None), None);
-        assert!(losses(&survivors, 3).contains("up to revision 9, which a2 has"));
+        assert!(losses(&survivors, None, 3).contains("up to revision 9, which a2 has"));
+        assert!(losses(&[], AT_5, 3).contains("up to revision 5, which this server has"));
     }
 }
