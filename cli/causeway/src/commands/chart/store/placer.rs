@@ -62,6 +62,8 @@ struct Memory {
     /// In case somebody replaces the ConfigMap by an empty one.
     members: Members,
     failing_since: Option<Instant>,
+    /// Since when the silence of the store would cost a member's data.
+    at_stake_since: Option<Instant>,
     /// When the store itself was last compared with the record.
     checked_at: Option<Instant>,
 }
@@ -135,8 +137,13 @@ impl Placer {
             uses_workers: selector.use_workers,
             pinned_before: record.pinned_before.as_deref(),
             instance: &record.next_instance,
-            is_silent: failing_for > PATIENCE,
+            is_silent: false,
         };
+        // The status announces a loss for the whole time, however long the store was silent before.
+        let coming_loss = plan.coming_loss();
+        memory.at_stake_since = coming_loss.as_ref().map(|_| memory.at_stake_since.unwrap_or_else(runtime::now));
+        let is_announced = memory.at_stake_since.is_none_or(|since| runtime::now() - since > PATIENCE);
+        let plan = Plan { is_silent: failing_for > PATIENCE && is_announced, ..plan };
         let next = self.next(&plan, must_ask).await;
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
@@ -151,7 +158,7 @@ impl Placer {
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
         let missing = missing.or_else(|| plan.has_no_place().then(|| "no Node fits store.nodeSelector".to_owned()));
         let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
-        let stuck = stuck.map(|stuck| [stuck].into_iter().chain(plan.coming_loss()).collect::<Vec<_>>().join("; "));
+        let stuck = stuck.map(|stuck| coming_loss.into_iter().chain([stuck]).collect::<Vec<_>>().join("; "));
         record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
         match missing {
             Some(missing) => bail!(missing),

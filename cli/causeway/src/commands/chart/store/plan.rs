@@ -164,12 +164,14 @@ impl Plan<'_> {
         node.is_worker && !node.is_down && !self.uses_workers && places() >= voters
     }
 
-    /// Whether the member of this node has not handed its data over in time.
+    /// Whether the member of this node has not handed its data over in time. People cordon a node because it is down, so only the
+    /// chart's values give up the last disk.
     fn is_given_up(&self, node: &Node) -> bool {
         let is_overdue = self.is_silent && self.must_leave(node);
+        let has_two_voters = self.members.values().all(Member::is_voter);
         match self.members.len() {
-            1 => is_overdue && (node.is_excluded || node.is_down) && self.has_replacement(),
-            FEW => is_overdue && node.is_down,
+            1 => is_overdue && node.is_excluded && self.has_replacement(),
+            FEW => is_overdue && node.is_down && (node.is_excluded || has_two_voters),
             _ => false,
         }
     }

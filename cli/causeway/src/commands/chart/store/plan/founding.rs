@@ -52,7 +52,7 @@ fn may_have_data(node: &Node) -> bool {
 }
 
 fn is_given_up(node: &Node) -> bool {
-    node.is_down && (node.is_excluded || node.is_leaving)
+    node.is_down && node.is_excluded
 }
 
 impl Plan<'_> {

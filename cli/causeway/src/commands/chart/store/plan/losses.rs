@@ -22,7 +22,7 @@ impl Plan<'_> {
         later.given_up().map(|node| {
             format!(
                 "the member on {node} must leave, and its data is given up when the store has been silent for five minutes. To keep \
-                 it, start that node, or uncordon it and let the chart's values allow it"
+                 it, start that node, or let the chart's values allow it and uncordon it"
             )
         })
     }

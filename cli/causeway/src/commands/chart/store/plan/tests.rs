@@ -114,7 +114,7 @@ fn one_member_founds_the_cluster_where_the_data_is() {
         (3, "a labelled windows #1, b labelled #1", "b="),
         (3, "a control labelled, b pinned down", "b="),
         (3, "a, b pinned cordoned", "b="),
-        (3, "a, b labelled cordoned down", "a!"),
+        (3, "a, b labelled cordoned down", "b="),
         (1, "a labelled windows, b labelled joining", "a="),
         (3, "a founding, b, c", "a"),
         (3, "a founding down, b", "b!"),
@@ -198,7 +198,7 @@ fn the_only_member_hands_its_data_over() {
         (3, "a voter control drained, b learner, c, d", "ab"),
         (3, "a voter control cordoned, b voter, c, d", "b"),
         (3, "a voter control drained silent, b", "ab+"),
-        (3, "a voter control drained down silent, b", "b!"),
+        (3, "a voter control drained down silent, b", "a"),
     ]);
 }
 
@@ -333,13 +333,19 @@ fn a_founding_that_may_lose_writes_is_told() {
     }
 }
 
-/// Regression: the taint that a cloud gives a stopped machine emptied the store, and the notice said that no disk was left.
+/// Regression: a cordon, or the taint that a cloud gives a stopped machine, emptied the store. The notice said that no disk was left.
 #[test]
-fn the_only_disk_is_given_up_only_on_a_node_that_leaves_and_with_a_warning() {
-    check(&[(1, "a voter down gpu evictable silent, b", "a"), (1, "a voter down cordoned silent, b", "b!")]);
-    assert_eq!(with_plan(1, "a voter down gpu evictable, b", |plan| plan.coming_loss()), None);
-    assert!(with_plan(1, "a voter down cordoned, b", |plan| plan.coming_loss()).unwrap().contains("member on a"));
-    let loss = with_plan(1, "a voter down cordoned silent, b", |plan| plan.loss_by(&plan.founder().unwrap()));
+fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
+    check(&[
+        (1, "a voter down gpu evictable silent, b", "a"),
+        (1, "a voter down cordoned silent, b", "a"),
+        (1, "a voter down windows silent, b", "b!"),
+    ]);
+    for waiting in ["a voter down cordoned, b", "a voter down cordoned, b learner"] {
+        assert_eq!(with_plan(1, waiting, |plan| plan.coming_loss()), None, "{waiting}");
+    }
+    assert!(with_plan(1, "a voter down windows, b", |plan| plan.coming_loss()).unwrap().contains("member on a"));
+    let loss = with_plan(1, "a voter down windows silent, b", |plan| plan.loss_by(&plan.founder().unwrap()));
     assert!(loss.unwrap().contains("the member on a did not hand its data over"));
 }
 
