@@ -124,8 +124,9 @@ pub(super) fn they_are_in_backups(hosts: &Hosts) -> Result<()> {
 /// Regression: the policy went without an alarm, also from the copies.
 fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
-    // This store has never had that delete, which has the time of an earlier second.
-    a1.run("sleep 1; sed 's/^metadata: {/&labels: {later: x}, /; s/^metadata:$/&\\n  labels: {later: x}/' objects/policy.yaml | causeway apply -f -")?;
+    // This store has never had that delete, so only the clock orders the two.
+    a1.run("sleep 1")?;
+    apply(a1, &POLICY.replace("{name: web}", "{name: web, labels: {applied: later}}"))?;
     says(a2, "cat /var/lib/causeway/applied.json", |copy| copy.contains("later"))?;
     restore(a1, "with-delete")?;
     for host in [a1, a2] {

@@ -91,8 +91,10 @@ pub(super) fn certificates_are_renewed_and_rotated(hosts: &Hosts) -> Result<()> 
 }
 
 pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
+    const USERS: &str = "/etc/causeway/apiserver-users.yaml";
     let (a1, b1) = (hosts.host("a1")?, hosts.host("b1")?);
     are_connected(hosts)?;
+    a1.run(&format!("cp {USERS} /mnt/earlier-users"))?;
     refused(hosts.host("a2")?, "causeway clustermesh disconnect bteta", "was not connected")?;
     a_server_fails_while_the_api_server_is_down(hosts)?;
     let said = hosts.host("a2")?.run("causeway clustermesh disconnect beta")?;
@@ -100,6 +102,12 @@ pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
     wait_until("beta's open connection has lost its access", Duration::from_secs(5), || {
         refused(b1, "causeway clustermesh status", "permission denied")
     })?;
+    // Regression: after a recovery with an older copy of /etc/causeway, beta read again.
+    says(a1, "causeway kvstore get --recursive causeway/v1/alpha/mesh-revoked/", |keys| keys.contains("remote-beta"))?;
+    a1.run(&format!(
+        "systemctl stop causeway-apiserver; cp /mnt/earlier-users {USERS}; systemctl start causeway-apiserver"
+    ))?;
+    says(a1, &format!("cat {USERS}"), |users| !users.contains("name: remote-beta"))?;
     let said = b1.run("causeway clustermesh disconnect alpha; causeway clustermesh disable; ls /etc/causeway/pki")?;
     ensure!(
         said.contains("alpha can no longer read beta") && !said.contains("mesh-") && !said.contains("joins"),
