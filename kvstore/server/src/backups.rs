@@ -23,6 +23,8 @@ use crate::{
 const PARTS: usize = 64;
 /// Until the first snapshot of a directory, and until the next attempt after a failure.
 const SOON: Duration = Duration::from_secs(60);
+/// Snapshots that stay beyond [`BackupDir::keep`], because the next one has a lower revision.
+const MAX_SETBACKS: usize = 3;
 const PREFIX: &str = "snapshot-";
 const SUFFIX: &str = ".db";
 /// Name that earlier releases gave to an unfinished snapshot.
@@ -174,8 +176,15 @@ impl BackupDir {
         let up_to_newest = names.partition_point(|name| name.as_path() <= newest);
         names.rotate_left(up_to_newest);
         let surplus = names.len().saturating_sub(self.keep.max(1));
-        names[..surplus].iter().try_for_each(fs::remove_file)
+        // After a restore or an empty start, the last snapshot before it is the only way back.
+        let before_setbacks = names.windows(2).filter(|pair| revision_of(&pair[1]) < revision_of(&pair[0]));
+        let spared: Vec<&PathBuf> = before_setbacks.map(|pair| &pair[0]).rev().take(MAX_SETBACKS).collect();
+        names[..surplus].iter().filter(|name| !spared.contains(name)).try_for_each(fs::remove_file)
     }
+}
+
+fn revision_of(snapshot: &Path) -> Option<i64> {
+    snapshot.file_stem()?.to_str()?.rsplit_once('-')?.1.parse().ok()
 }
 
 /// Paths of the snapshots in the directory. Other files there are not ours.
@@ -213,6 +222,27 @@ mod tests {
         assert_eq!(mode(&path("snapshot-00000000000001-5.db")), 0o600);
         assert_eq!(mode(&path("notes")), 0o644, "it is not ours");
         assert_eq!(fs::read_dir(&backups.path).unwrap().count(), 2);
+    }
+
+    /// Regression: those of a store that had begun empty pushed out all that had the data.
+    #[test]
+    fn the_last_one_before_a_setback_stays_until_the_store_is_past_it() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = BackupDir { path: dir.path().to_owned(), keep: 2 };
+        let mut time = 0;
+        let mut save = |revisions: &[i64]| {
+            for revision in revisions {
+                time += 1;
+                let path = backups.path.join(format!("snapshot-{time:014}-{revision}.db"));
+                fs::write(&path, "").unwrap();
+                backups.prune(&path).unwrap();
+            }
+            let mut found = saved(&backups.path).unwrap();
+            found.sort();
+            Vec::from_iter(found.iter().filter_map(|path| revision_of(path)))
+        };
+        assert_eq!(save(&[400, 500, 1, 17, 19, 30]), [500, 19, 30]);
+        assert_eq!(save(&[600, 700, 800]), [700, 800]);
     }
 
     /// Regression: after the clock had been ahead, each new snapshot was removed at once.
