@@ -158,7 +158,9 @@ impl Placer {
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
         let missing = missing.or_else(|| plan.has_no_place().then(|| "no Node fits store.nodeSelector".to_owned()));
         let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
-        let stuck = stuck.map(|stuck| coming_loss.into_iter().chain([stuck]).collect::<Vec<_>>().join("; "));
+        let stuck = stuck.map(|stuck| {
+            coming_loss.or_else(|| plan.awaited()).into_iter().chain([stuck]).collect::<Vec<_>>().join("; ")
+        });
         record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
         match missing {
             Some(missing) => bail!(missing),

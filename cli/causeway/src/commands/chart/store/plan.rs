@@ -104,6 +104,19 @@ impl Plan<'_> {
         Some(format!("it has {has} of {limit} members, because usable nodes {place} number {nodes}{even}: {remedy}"))
     }
 
+    /// What to do about voters whose nodes are down.
+    pub(super) fn awaited(&self) -> Option<String> {
+        let is_down = |name: &String| self.nodes.get(name).is_some_and(|node| node.is_down);
+        let voters = self.members.iter().filter(|(name, member)| member.is_voter() && is_down(name));
+        let nodes: Vec<&str> = voters.map(|(name, _)| name.as_str()).collect();
+        (!nodes.is_empty()).then(|| {
+            format!(
+                "the store waits for {}: start that node, or delete its Node, which gives up its disk",
+                nodes.join(" and ")
+            )
+        })
+    }
+
     /// A voter that must leave waits for the learners, so these cannot wait for an odd number.
     pub(super) fn promotion(&self) -> Promotion {
         let mut voters = self.members.iter().filter(|(_, member)| member.is_voter());

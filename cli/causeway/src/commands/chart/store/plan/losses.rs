@@ -44,6 +44,9 @@ impl Plan<'_> {
     fn loss_by_founding(&self, node: &str, origin: Origin) -> Option<String> {
         let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
         let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
+        let was_learner = self.members.get(node).is_some_and(|member| !member.is_voter());
+        let has_heard_voter =
+            self.members.iter().any(|(name, member)| member.is_voter() && self.disk_of(name).is_some());
         match origin {
             Origin::Nothing if voters > 0 => Some(match self.given_up() {
                 Some(silent) => format!(
@@ -52,9 +55,13 @@ impl Plan<'_> {
                 ),
                 None => "the store began empty, because no member's disk was left".to_owned(),
             }),
-            Origin::OwnDisk if voters > 1 && heard <= voters / 2 => Some(format!(
-                "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
-            )),
+            Origin::OwnDisk
+                if (voters > 1 && heard <= voters / 2) || (voters > 0 && was_learner && !has_heard_voter) =>
+            {
+                Some(format!(
+                    "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
+                ))
+            }
             Origin::Nothing | Origin::OwnDisk | Origin::OtherMembers => None,
         }
     }

@@ -326,6 +326,7 @@ fn a_founding_that_may_lose_writes_is_told() {
     let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
     assert!(loss("a voter deleted, b").unwrap().contains("began empty"));
     assert!(loss("a voter #5, b voter deleted, c voter wiped").unwrap().contains("the disk of a"));
+    assert!(loss("a voter deleted, b learner #5").unwrap().contains("the disk of b"));
     for harmless in
         ["a, b", "a voter readdressed #5", "a voter readdressed #5, b voter readdressed #6, c voter deleted"]
     {
@@ -341,6 +342,7 @@ fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
         (1, "a voter down cordoned silent, b", "a"),
         (1, "a voter down windows silent, b", "b!"),
     ]);
+    assert!(with_plan(1, "a voter down, b", |plan| plan.awaited()).unwrap().contains("waits for a"));
     for waiting in ["a voter down cordoned, b", "a voter down cordoned, b learner"] {
         assert_eq!(with_plan(1, waiting, |plan| plan.coming_loss()), None, "{waiting}");
     }
