@@ -195,7 +195,12 @@ impl Accounts {
     async fn try_sync(&self) -> Result<()> {
         // Or an older list of hosts could be applied after a newer one.
         let _only = self.syncing.lock().await;
-        crate::servers::share(&self.pki, &mut self.keeper.store.clone()).await?;
+        let shared = crate::servers::share(&self.pki, &mut self.keeper.store.clone()).await;
+        // The store's users matter more than a file that only the next start needs.
+        if let Err(error) = crate::hosts::tell_store_of_revoked(&self.pki) {
+            tracing::warn!(error = format!("{error:#}"), "the list of revoked names is not written");
+        }
+        shared?;
         if own_etcd::is_used(&self.pki) {
             return Ok(());
         }

@@ -102,6 +102,7 @@ pub fn set_up(layout: &Layout, options: &SetupOptions, default_pool: fn(ClusterI
             if hosts::place(&layout.pki()).exists() {
                 let authority = writer.authority(&member.own.name)?;
                 writer.users(&authority, &options.node)?;
+                hosts::tell_store_of_revoked(&layout.pki())?;
                 if !layout.store_admin().exists() {
                     let endpoints = kvstore::load_config(&layout.store_client())?.endpoints;
                     writer.put(layout.store_admin(), &config_files::store_admin(&endpoints, layout))?;

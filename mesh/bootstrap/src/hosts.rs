@@ -136,6 +136,16 @@ pub(crate) fn locked<T>(pki: &Path, work: impl FnOnce() -> Result<T>) -> Result<
     work()
 }
 
+/// Lists the users of the revoked hosts for the store, which refuses them also while it has no users, or those of an old snapshot.
+pub(crate) fn tell_store_of_revoked(pki: &Path) -> Result<()> {
+    if !place(pki).exists() {
+        return Ok(());
+    }
+    let file = pki.join("ca.revoked");
+    let users: String = Hosts::read(pki)?.those(false).map(|host| crate::accounts::user(host) + "\n").collect();
+    if files::read(&file)?.unwrap_or_default() == users { Ok(()) } else { files::write(&file, &users, files::PUBLIC) }
+}
+
 /// Path of the file.
 pub(crate) fn place(pki: &Path) -> PathBuf {
     pki.join("hosts")

@@ -37,13 +37,16 @@ pub(super) enum Call {
     Other(Box<Request<RequestBody>>),
 }
 
-fn lacks_leader(client: &ClientContext, request: &Request<RequestBody>) -> bool {
-    request.headers().contains_key(NEEDS_LEADER) && !client.shared.has_leader()
+fn refusal(client: &ClientContext, request: &Request<RequestBody>) -> Option<Failure> {
+    if client.peer.is_revoked() {
+        return Some(Failure::PermissionDenied);
+    }
+    (request.headers().contains_key(NEEDS_LEADER) && !client.shared.has_leader()).then_some(Failure::NoLeader)
 }
 
 pub(super) fn classify(client: &ClientContext, mut request: Request<RequestBody>) -> Call {
     match unary::Method::find(request.uri().path()) {
-        Some(method) if fast_path::is_plain(&request) && !lacks_leader(client, &request) => {
+        Some(method) if fast_path::is_plain(&request) && refusal(client, &request).is_none() => {
             Call::Unary(method, request.into_body())
         }
         Some(_) => Call::Other(Box::new(request)),
@@ -56,8 +59,8 @@ pub(super) fn classify(client: &ClientContext, mut request: Request<RequestBody>
 
 /// Handles streams, and requests that are refused at once.
 pub(super) async fn answer(client: &ClientContext, request: Request<RequestBody>) -> Response<fast_path::Body> {
-    if lacks_leader(client, &request) {
-        return status(Failure::NoLeader).into_http().map(fast_path::Body::Other);
+    if let Some(failure) = refusal(client, &request) {
+        return status(failure).into_http().map(fast_path::Body::Other);
     }
     match unary::Method::find(request.uri().path()) {
         None if request.uri().path() == WATCH && fast_path::is_plain(&request) => {

@@ -4,6 +4,7 @@ use std::{sync::Arc, time::Instant};
 
 use http::{HeaderMap, HeaderValue, header::AUTHORIZATION};
 
+use super::tls::Revocation;
 use crate::{
     core::{Caller, Proof},
     tokens::Tokens,
@@ -14,6 +15,7 @@ use crate::{
 pub(crate) struct Peer {
     /// Common name of the client's verified certificate; without TLS the user configured for the listener.
     pub(crate) common_name: Option<Arc<str>>,
+    pub(crate) revocation: Option<Arc<Revocation>>,
     /// The connection came through a listener that serves only health and metrics.
     pub(crate) only_pages: bool,
     /// The connection uses TLS.
@@ -28,6 +30,10 @@ pub(super) fn token(headers: &HeaderMap) -> Option<&HeaderValue> {
 // === impl Peer ===
 
 impl Peer {
+    pub(super) fn is_revoked(&self) -> bool {
+        self.revocation.as_deref().is_some_and(Revocation::holds)
+    }
+
     /// The caller of a request. A token takes precedence over a certificate.
     pub(super) fn caller(&self, tokens: &Tokens, token: Option<&HeaderValue>) -> Caller {
         match token {

@@ -12,6 +12,7 @@ mod common_name;
 mod handshake_error;
 mod identity;
 mod options;
+mod revoked_names;
 mod side_protocol;
 mod watched_files;
 
@@ -39,6 +40,7 @@ pub(crate) use auto::generate;
 pub(super) use handshake_error::HandshakeError;
 pub(crate) use handshake_error::REASONS;
 pub use options::{TlsConfig, TlsError, TlsVersion};
+pub(crate) use revoked_names::Revocation;
 pub use side_protocol::SideProtocol;
 
 /// ALPN protocols. Pages are also read by programs that only know HTTP/1.1.
@@ -128,7 +130,9 @@ impl Tls {
         }
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let common_name = leaf.and_then(common_name::common_name).map(Arc::from);
-        Ok(Some((stream, Peer { common_name, secure: true, ..Peer::default() })))
+        let revocation = self.config.trusted_ca_file.as_deref().zip(common_name.as_ref());
+        let revocation = revocation.and_then(|(authorities, name)| Revocation::find(authorities, name)).map(Arc::new);
+        Ok(Some((stream, Peer { common_name, revocation, secure: true, ..Peer::default() })))
     }
 }
 
