@@ -99,6 +99,10 @@ pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Durat
         // It reads its options when it starts.
         bootstrap::disable(UNIT)?;
     }
+    let was_running = status().await.is_ok();
+    if !was_running && let Err(error) = revocation::unite(layout, &own.name, &urls).await {
+        eprintln!("warning: revocations that only the store has take effect once that answers: {error:#}");
+    }
     let started = bootstrap::enable(&[UNIT])?;
     let status = wait(limit, started == Started::NotInstalled).await.with_context(|| match started {
         Started::Yes => format!("the API server is not ready; `journalctl -u {UNIT}` has its log"),
@@ -109,10 +113,18 @@ pub(super) async fn start(layout: &Layout, address: Option<IpAddr>, limit: Durat
             layout.process(PROCESS).display()
         ),
     })?;
-    Ok(Running { urls, unchanged: (was_enabled && was_complete).then_some(status) })
+    Ok(Running { urls, unchanged: (was_enabled && was_complete && was_running).then_some(status) })
 }
 
 pub(super) async fn disable(layout: &Layout) -> Result<()> {
+    if urls(layout)?.is_some() {
+        let pki = Pki::of(layout);
+        let _turn = pki.lock()?;
+        pki.change_users(|users| {
+            users.revoke_all();
+            Ok(())
+        })?;
+    }
     withdraw_readers(layout).await?;
     print(match stop_serving(layout)? {
         true => {

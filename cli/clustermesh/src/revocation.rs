@@ -46,6 +46,8 @@ pub(super) async fn revoke(layout: &Layout, own: &ClusterName, name: &ClusterNam
         Some(_) => format!("{name} cannot read this host's API server now, but those of other hosts were not reached"),
         None => format!("{name} may still read {own}: run the command on the host of the API server"),
     })?;
+    // The API server may be down, and this host be lost before it starts.
+    unite(layout, own, here.as_deref().unwrap_or_default()).await.context("record the revocation in the store")?;
     let has_ended_there = others.answer.as_deref() == Some(wire::own::MESH_REVOKED.as_bytes());
     Ok(if !others.admitting.is_empty() {
         Revocation::Remains(others.admitting)
@@ -58,8 +60,15 @@ pub(super) async fn revoke(layout: &Layout, own: &ClusterName, name: &ClusterNam
     })
 }
 
+/// Makes this host's file and the store agree on who stays out of the API server at these URLs.
+pub(super) async fn unite(layout: &Layout, own: &ClusterName, urls: &[String]) -> Result<()> {
+    let Some(url) = urls.first() else { return Ok(()) };
+    peering::unite_revoked(&Pki::of(layout), &own_store(layout)?, own, url).await
+}
+
 /// Tells the store that nobody reads the API server at these URLs any more.
 pub(super) async fn forget_api_server(layout: &Layout, own: &ClusterName, urls: &[String]) -> Result<()> {
+    unite(layout, own, urls).await?;
     let store = own_store(layout)?;
     for url in urls {
         let deleted = within(ANSWERS, store.delete(readers_key(own, url).into())).await;

@@ -116,9 +116,9 @@ impl Pki {
         files::write(&self.generations_file(), &serde_json::to_string(&shown)?, files::PUBLIC)
     }
 
-    /// The files and folders, other than certificates, that `disable` removes.
-    pub fn state(&self) -> [PathBuf; 4] {
-        [self.users.clone(), self.generations_file(), self.sent().folder().into(), self.joined().folder().into()]
+    /// The files and folders, other than certificates, that `disable` removes. The users stay, since their names must not be used again.
+    pub fn state(&self) -> [PathBuf; 3] {
+        [self.generations_file(), self.sent().folder().into(), self.joined().folder().into()]
     }
 
     pub(crate) fn sent(&self) -> Records<Sent> {

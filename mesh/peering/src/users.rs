@@ -83,6 +83,11 @@ impl Users {
         }
     }
 
+    /// Revokes every access.
+    pub fn revoke_all(&mut self) {
+        self.revoked.extend(self.users.drain(..).map(|user| user.name));
+    }
+
     /// Revokes the access of a cluster.
     ///
     /// # Errors

@@ -245,9 +245,9 @@ pub fn private_by_default_prefix(cluster: &ClusterName) -> String {
 /// The answer that an access has ended.
 pub const MESH_REVOKED: &str = "revoked";
 
-/// An empty key for each revoked user of the API server, whose certificates the authority with this fingerprint has signed.
-pub fn mesh_revoked_prefix(cluster: &ClusterName, authority: &str) -> String {
-    format!("{}mesh-revoked/{authority}/", prefix(cluster))
+/// An empty key for each revoked user of the API server at this URL.
+pub fn mesh_revoked_prefix(cluster: &ClusterName, url: &str) -> String {
+    format!("{}mesh-revoked/{url}/", prefix(cluster))
 }
 
 /// Remote clusters whose access the API server shall end. Whoever asks writes an empty value, and deletes the key when
