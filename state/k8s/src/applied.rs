@@ -16,7 +16,7 @@ use statedb::{Change, Changes, Reader, Writer};
 use tables::{Alarm, AppliedObject, AppliedValue, KeptObject};
 
 use crate::api_server::WatchedKind;
-use crate::applied_after::{is_deleted_by, preceding_delete, take_preceding_delete};
+use crate::applied_after::{is_deleted_by, preceding_delete, set_preceding_delete, take_preceding_delete};
 use crate::applied_copy::{APPLIED_COPY, AppliedCopy, State};
 use crate::excerpt::harmless;
 use crate::kinds::is_namespaced;
@@ -169,7 +169,12 @@ impl AppliedFollower {
                 (_, AppliedValue::Json(json)) => {
                     let object = decode(name, json);
                     read(sink, name, object.as_ref().map_err(String::as_str), events);
-                    if let Ok(object) = object {
+                    if let Ok(mut object) = object {
+                        // A restore may bring back an earlier object of that name, and the next one its delete.
+                        let own = self.objects.get(name).and_then(preceding_delete);
+                        if let Some(own) = own.filter(|own| Some(*own) > preceding_delete(&object)) {
+                            set_preceding_delete(&mut object, own);
+                        }
                         has_changed |= self.objects.get(name) != Some(&object);
                         self.objects.insert(Arc::clone(name), object);
                     }

@@ -17,9 +17,13 @@ pub fn is_deleted_by(object: &Value, unix_secs: u64) -> bool {
     preceding_delete(object).is_none_or(|preceding| preceding < unix_secs)
 }
 
-/// Takes a valid object.
+/// Leaves an object alone that has no place for it.
 pub fn set_preceding_delete(object: &mut Value, unix_secs: u64) {
-    object["metadata"]["annotations"][ANNOTATION] = unix_secs.to_string().into();
+    let Some(metadata) = object.get_mut("metadata").and_then(Value::as_object_mut) else { return };
+    let annotations = metadata.entry("annotations").or_insert(Value::Null);
+    if annotations.is_null() || annotations.is_object() {
+        annotations[ANNOTATION] = unix_secs.to_string().into();
+    }
 }
 
 /// Leaves the object as it was applied.

@@ -41,7 +41,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     if let Some(name) = missing.filter(|_| !args.ignore_not_found && !args.force) {
         bail!(
             "nothing was deleted: the store has no {}. `causeway get` lists its objects; to delete one of a directory, \
-             remove its file",
+             remove its file, and for one that only hosts have kept, add --force",
             title(name)
         );
     }

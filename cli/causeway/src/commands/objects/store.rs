@@ -98,7 +98,21 @@ impl Store {
             }
             store.objects.insert(name, object);
         }
+        store.note_kept_objects().await;
         Ok(store)
+    }
+
+    /// Their times may be of a clock that was ahead. A user who may not read them can still do the rest.
+    async fn note_kept_objects(&mut self) {
+        let Ok(reports) = kvstore::list(&*self.client, own::kept_objects_prefix(&self.cluster), 0).await else {
+            return;
+        };
+        for kept in reports.kvs.iter().flat_map(|kv| own::decode_kept_objects(&kv.value)) {
+            if let Some(at) = kept.preceding_delete {
+                let known = self.deleted_before.entry(kept.name.to_string()).or_default();
+                *known = at.max(*known);
+            }
+        }
     }
 
     /// The store does not give an empty map of annotations back.
@@ -184,7 +198,7 @@ impl Store {
     }
 
     fn last_delete(&self, name: &str) -> Option<u64> {
-        self.deleted.get(name).or_else(|| self.deleted_before.get(name)).copied()
+        self.deleted.get(name).max(self.deleted_before.get(name)).copied()
     }
 
     fn key(&self, name: &str) -> String {
