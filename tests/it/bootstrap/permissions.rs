@@ -152,6 +152,14 @@ fn a_host_is_shut_out(a1: &Host, a2: &Host) -> Result<()> {
     a1.run("causeway token --revoke a2")?;
     let said = a2.fails("timeout 20 causeway kvstore get cilium/.heartbeat")?;
     ensure!(said.contains("permission denied"), "{said}");
+    // Regression: until the join server had set the users up, an empty store served it.
+    a1.run(
+        "systemctl stop causeway-join causeway-store; rm -r /var/lib/causeway-store; systemctl start causeway-store",
+    )?;
+    ensure!(a1.run("causeway kvstore auth status")?.contains("Authentication Status: false"));
+    let said = a2.fails("timeout 20 causeway kvstore set --key planted --value x")?;
+    ensure!(said.contains("permission denied"), "{said}");
+    a1.run("systemctl start causeway-join")?;
     let token = a1.run("causeway token")?;
     a2.run("systemctl stop causeway-agent; rm -r /etc/causeway/pki /etc/causeway/cluster.yaml")?;
     let said = a2.fails(&format!("causeway join {} {}", super::FIRST, token.trim()))?;

@@ -113,6 +113,10 @@ pub(super) fn any_host_ends_the_mesh(hosts: &Hosts) -> Result<()> {
         said.contains("alpha can no longer read beta") && !said.contains("mesh-") && !said.contains("joins"),
         "{said}"
     );
+    // Regression: only a running API server recorded a revocation, and `disable` made none.
+    b1.run("causeway clustermesh enable; causeway clustermesh access gamma >/dev/null; causeway clustermesh disable")?;
+    let revoked = b1.run("causeway kvstore get --recursive causeway/v1/beta/mesh-revoked/")?;
+    ensure!(revoked.contains("/remote-alpha") && revoked.contains("/remote-gamma"), "{revoked}");
     let status = a1.run("causeway clustermesh status")?;
     ensure!(status.contains("0/0 remote clusters ready"), "{status}");
     Ok(())

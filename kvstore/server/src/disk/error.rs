@@ -22,7 +22,7 @@ pub(crate) enum DiskError {
     /// Damage that a lost sync cannot explain.
     #[error(
         "{} is damaged at offset {offset}: {what}; a crash cannot leave this, so nothing is skipped: check the disk, and \
-         restore the member from a snapshot",
+         replace the member if the others work, or else restore a snapshot",
         path.display()
     )]
     Damaged {
