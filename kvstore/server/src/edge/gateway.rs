@@ -56,7 +56,7 @@ where
     let mut response = if *request.method() == Method::OPTIONS {
         Response::new(Body::empty())
     } else if client.peer.is_revoked() {
-        error(&super::grpc_encoding::status(crate::core::Failure::PermissionDenied))
+        error(&status(Failure::PermissionDenied))
     } else if has_certificate_user(client).await {
         page(StatusCode::BAD_REQUEST, TEXT, IGNORED.to_owned())
     } else {
