@@ -73,6 +73,9 @@ pub(in super::super) fn write(layout: &Layout, cluster: &str, address: IpAddr) -
         files::write(&key, &made.key, files::PRIVATE)?;
         files::write(&certificate, &made.certificate, files::PUBLIC)?;
     }
-    files::write(users, &Users::default().text()?, files::PUBLIC)?;
+    // Those of the former authority, whose names must not be used again.
+    let mut former: Users = pki.users().unwrap_or_default();
+    former.revoke_all();
+    files::write(users, &former.text()?, files::PUBLIC)?;
     files::write_options(&path, &text)
 }
