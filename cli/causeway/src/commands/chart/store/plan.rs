@@ -181,10 +181,11 @@ impl Plan<'_> {
     /// chart's values give up the last disk.
     fn is_given_up(&self, node: &Node) -> bool {
         let is_overdue = self.is_silent && self.must_leave(node);
-        let has_two_voters = self.members.values().all(Member::is_voter);
+        let has_other_disk =
+            self.members.values().all(Member::is_voter) && self.members.keys().any(|name| self.disk_of(name).is_some());
         match self.members.len() {
             1 => is_overdue && node.is_excluded && self.has_replacement(),
-            FEW => is_overdue && node.is_down && (node.is_excluded || has_two_voters),
+            FEW => is_overdue && node.is_down && (node.is_excluded || has_other_disk),
             _ => false,
         }
     }
