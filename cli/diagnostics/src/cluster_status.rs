@@ -73,10 +73,12 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     let pods = cluster.list(&format!("{}?{PART_OF}", cluster.path("pods"))).await?;
     let nodes = cluster.list("/api/v1/nodes").await?.len();
     let mut workloads = Vec::new();
+    let mut needs_placer = false;
     for (kind, plural) in [("DaemonSet", "daemonsets"), ("Deployment", "deployments"), ("StatefulSet", "statefulsets")]
     {
         let objects =
             cluster.list(&format!("/apis/apps/v1/namespaces/{}/{plural}?{PART_OF}", cluster.namespace)).await?;
+        needs_placer |= objects.iter().any(placer::is_needed_by);
         workloads.extend(objects.iter().map(|object| Workload::new(kind, object, &pods, nodes)));
     }
     let mut healthy = None;
@@ -84,6 +86,7 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
         healthy = ask_agents(cluster, &pods, agents).await;
     }
     let has_placer = workloads.iter().any(|workload| workload.name == "causeway-store-placer");
+    placer::check_both_exist(&mut workloads, needs_placer);
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
         if has_placer {
             placer::ask(cluster, store).await?;

@@ -3,12 +3,33 @@
 use std::collections::BTreeMap;
 
 use anyhow::Result;
-use cli_support::kubernetes::Cluster;
+use cli_support::kubernetes::{Cluster, items};
 use serde_json::Value;
 
 use super::workload::Workload;
 
 const RECORD: &str = "causeway-store-address";
+
+const STORE: &str = "causeway-store";
+const PLACER: &str = "causeway-store-placer";
+
+/// Whether the pods of a workload run the members that the placer chooses.
+pub(super) fn is_needed_by(workload: &Value) -> bool {
+    let containers = items(&workload["spec"]["template"]["spec"]["containers"]);
+    let mut words = containers.flat_map(|container| items(&container["command"]).chain(items(&container["args"])));
+    words.any(|word| word == "serve-store")
+}
+
+/// Gives the store or its placer an error if the other's Deployment is missing.
+pub(super) fn check_both_exist(workloads: &mut [Workload], needs_placer: bool) {
+    let position = |name: &str| workloads.iter().position(|workload| workload.name == name);
+    let (present, missing) = match (position(STORE), position(PLACER)) {
+        (Some(store), None) if needs_placer => (store, PLACER),
+        (None, Some(placer)) => (placer, STORE),
+        _ => return,
+    };
+    workloads[present].errors.add(missing, "this Deployment is missing: `helm upgrade` makes it again".to_owned());
+}
 
 /// Adds them to the store's report.
 pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
@@ -29,10 +50,10 @@ fn add_notes(record: Option<&Value>, store: &mut Workload) {
         store.errors.add(RECORD, problem.to_owned());
     }
     if let Some(problem) = notes["causeway/problem"].as_str() {
-        store.errors.add("causeway-store-placer", problem.to_owned());
+        store.errors.add(PLACER, problem.to_owned());
     }
     if let Some(shortfall) = notes["causeway/shortfall"].as_str() {
-        store.notices.add("causeway-store", shortfall.to_owned());
+        store.notices.add(STORE, shortfall.to_owned());
     }
     if let Some(loss) = notes["causeway/loss"].as_str() {
         store.notices.add(RECORD, format!("{loss}. Remove the annotation causeway/loss to end this notice"));
@@ -62,6 +83,21 @@ mod tests {
         for damaged in ["{", "[]", r#"{"n1": 1}"#] {
             assert!(error(Some(json!({"causeway/members": damaged}))).unwrap().contains("is damaged"), "{damaged}");
         }
+    }
+
+    /// Regression: without its placer, the store was OK.
+    #[test]
+    fn the_store_and_its_placer_need_each_other() {
+        let missing = |names: &[&str], word: &str| {
+            let spec = json!({"template": {"spec": {"containers": [{"args": ["chart", word]}]}}});
+            let object = |name: &&str| json!({"metadata": {"name": name}, "spec": spec});
+            let mut workloads =
+                Vec::from_iter(names.iter().map(|name| Workload::new("Deployment", &object(name), &[], 1)));
+            check_both_exist(&mut workloads, is_needed_by(&object(&STORE)));
+            workloads.iter().flat_map(|workload| workload.errors.0.keys()).any(|error| error.contains("is missing"))
+        };
+        assert!(missing(&[STORE], "serve-store") && missing(&[PLACER], "place-store"));
+        assert!(!missing(&[STORE, PLACER], "serve-store") && !missing(&[STORE], "serve") && !missing(&[], "serve"));
     }
 
     #[test]
