@@ -45,6 +45,7 @@ fn directories_backups_and_dns_rules_work_with_them() {
     on_hosts(start)
         .stage("the README", follow_the_readme)
         .stage("apply", applied::objects_reach_all_hosts)
+        .step("an image", applied::a_host_misses_nothing_after_an_image)
         .step("a backup", applied::they_are_in_backups)
         .stage("directories", applied::doctor_says_where_directories_differ)
         .stage("DNS rules", names::dns_rules_see_the_answers)

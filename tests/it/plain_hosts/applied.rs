@@ -121,6 +121,23 @@ pub(super) fn they_are_in_backups(hosts: &Hosts) -> Result<()> {
     a_restored_delete_removes_no_later_object(hosts)
 }
 
+/// Regression: the store had passed the host's revision again, so that resumed its watch behind the new policy.
+pub(super) fn a_host_misses_nothing_after_an_image(hosts: &Hosts) -> Result<()> {
+    let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);
+    let write = |count: u32| format!("for n in $(seq {count}); do causeway kvstore set --key other --value $n; done");
+    a1.run(&format!(
+        "systemctl stop causeway-store; cp -a /var/lib/causeway-store /srv/image; systemctl start causeway-store; {}",
+        write(10)
+    ))?;
+    a2.run("systemctl restart causeway-agent; causeway status --wait >/dev/null; iptables -I OUTPUT -p tcp --dport 2379 -j REJECT")?;
+    a1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store; mv /srv/image /var/lib/causeway-store; systemctl start causeway-store")?;
+    apply(a1, &POLICY.replace("{name: web}", "{name: meanwhile}"))?;
+    a1.run(&write(40))?;
+    a2.run("iptables -D OUTPUT 1")?;
+    says(a2, "causeway policy get", |policies| policies.contains("default/meanwhile"))?;
+    a1.run("causeway delete cnp meanwhile").map(drop)
+}
+
 /// Regression: the policy went without an alarm, also from the copies.
 fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
     let (a1, a2) = (hosts.host("a1")?, hosts.host("a2")?);

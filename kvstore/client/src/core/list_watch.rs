@@ -94,6 +94,8 @@ pub struct ListWatch {
     done: bool,
     /// The reader asked for the next list, so it does not count against the store's rate.
     is_wanted: bool,
+    /// What follows an interrupted watch.
+    after_interruption: Next,
     /// `None` for a store that is trusted.
     guard: Option<Guard>,
     /// When the last violation is cleared, if the watch is still running then.
@@ -160,6 +162,7 @@ impl ListWatch {
             backoff: RETRY,
             done: false,
             is_wanted: false,
+            after_interruption: Next::Watch,
             guard: None,
             violation_ends: None,
             effects: VecDeque::new(),
@@ -169,6 +172,12 @@ impl ListWatch {
     /// Follows within limits. Whenever [`violation`](Self::violation) changes, an empty list of events is emitted.
     pub fn limit(&mut self, limits: Limits) {
         self.guard = Some(Guard::new(limits));
+    }
+
+    /// Never resumes a watch. A store that was put back from an image passes the proof if it has the newest put and has passed our
+    /// revision again, and a resumed watch would miss what was written up to there.
+    pub fn list_after_interruptions(&mut self) {
+        self.after_interruption = Next::List;
     }
 
     /// The limit that the store has violated recently.

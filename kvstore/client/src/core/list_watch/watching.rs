@@ -17,7 +17,8 @@ impl ListWatch {
         let batch = match answer {
             Ok(batch) => batch,
             Err(error) => {
-                let next = if matches!(error.cause, Cause::Compacted(_)) { Next::List } else { Next::Watch };
+                let next =
+                    if matches!(error.cause, Cause::Compacted(_)) { Next::List } else { self.after_interruption };
                 return self.wait(now, jitter, next);
             }
         };
