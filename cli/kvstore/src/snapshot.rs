@@ -155,6 +155,7 @@ pub(crate) fn offline(command: Command) -> Result<ExitCode> {
                 mark_compacted,
                 skip_hash_check,
                 former_clusters,
+                ..Restore::default()
             };
             let done = restore(&file, &to)?;
             print(&format!("restored into {}\n", to.data_dir.display()))?;

@@ -6,7 +6,7 @@ mod source;
 mod tests;
 
 use std::{
-    collections::BTreeSet,
+    collections::{BTreeMap, BTreeSet},
     io,
     ops::ControlFlow,
     path::{Path, PathBuf},
@@ -23,7 +23,7 @@ use crate::{
     driver::{RecoverError, save, stored_state},
     etcd_file,
     identity::identity,
-    pb::etcdserverpb::{Member, PutRequest},
+    pb::etcdserverpb::{DeleteRangeRequest, Member, PutRequest},
 };
 use source::{Checksum, Source};
 
@@ -43,6 +43,28 @@ pub struct Summary {
     pub cluster_id: Option<u64>,
 }
 
+/// Some keys of a store.
+#[derive(Debug, Clone, Default)]
+pub struct Keys {
+    pub revision: i64,
+    pub by_name: BTreeMap<String, Stored>,
+}
+
+#[derive(Debug, Clone)]
+pub struct Stored {
+    pub value: Vec<u8>,
+    /// 0 for none.
+    pub lease: i64,
+}
+
+/// What a restore takes out of the snapshot before any client sees it.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct LeftOut {
+    /// With their keys.
+    pub leases: BTreeSet<i64>,
+    pub keys: Vec<String>,
+}
+
 /// Options of a restore.
 #[derive(Debug, Clone, Default)]
 pub struct Restore {
@@ -58,6 +80,7 @@ pub struct Restore {
     pub skip_hash_check: bool,
     /// The IDs of clusters whose members stop when they find the restored one in the place of one of theirs. The snapshot may name more.
     pub former_clusters: Vec<u64>,
+    pub left_out: LeftOut,
 }
 
 /// Why a snapshot cannot be used.
@@ -89,19 +112,32 @@ pub fn summary(path: &Path) -> Result<Summary, SnapshotError> {
 ///
 /// # Errors
 /// As [`summary`].
-pub fn keys(path: &Path, prefix: &str) -> Result<Vec<String>, SnapshotError> {
+pub fn keys(path: &Path, prefix: &str) -> Result<Keys, SnapshotError> {
     let (state, _) = Source::open(path, Checksum::IfThere)?.state(path)?;
+    Ok(keys_of(&state, prefix))
+}
+
+/// The same for a member that does not run.
+///
+/// # Errors
+/// When the directory is in use, damaged or without a member.
+pub fn keys_of_stopped(data_dir: &Path, prefix: &str) -> Result<Keys, RecoverError> {
+    stored_state(data_dir).map(|state| keys_of(&state, prefix))
+}
+
+fn keys_of(state: &State, prefix: &str) -> Keys {
     let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
-    let mut keys = Vec::new();
-    state.store.each(&from_prefix, state.store.revision(), |kv| {
+    let mut keys = Keys { revision: state.store.revision(), ..Keys::default() };
+    state.store.each(&from_prefix, keys.revision, |kv| {
         let key = kv.key.joined();
         if !key.starts_with(prefix.as_bytes()) {
             return ControlFlow::Break(());
         }
-        keys.push(String::from_utf8_lossy(&key).into_owned());
+        let value = Stored { value: kv.value.to_vec(), lease: kv.lease };
+        keys.by_name.insert(String::from_utf8_lossy(&key).into_owned(), value);
         ControlFlow::Continue(())
     });
-    Ok(keys)
+    keys
 }
 
 /// Writes a snapshot of a member that does not run, which may have stopped for good. It has all of that member's log, and so perhaps
@@ -134,6 +170,15 @@ pub fn save_stopped(data_dir: &Path, to: impl io::Write) -> Result<(), SnapshotE
 pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let checksum = if to.skip_hash_check { Checksum::Ignored } else { Checksum::Needed };
     let (mut state, found) = Source::open(path, checksum)?.state(path)?;
+    // Alarms belong to members that no longer exist.
+    state.alarms.clear();
+    let delete =
+        |key: &String| Write::DeleteRange(DeleteRangeRequest { key: key.clone().into(), ..Default::default() });
+    for write in to.left_out.leases.iter().copied().map(Write::LeaseRevoke).chain(to.left_out.keys.iter().map(delete)) {
+        state
+            .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
+            .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;
+    }
     let old = state.store.revision();
     if to.bump_revision < 0 || !state.store.bump(to.bump_revision, to.mark_compacted) {
         return Err(SnapshotError::Bump { revision: old, by: to.bump_revision });
@@ -164,8 +209,6 @@ fn create_member(state: &mut State, to: &Restore) -> Result<(), SnapshotError> {
     state.former_clusters = replaced.into_iter().collect();
     (state.cluster, state.member) = (cluster_id, member_id);
     (state.applied, state.applied_term) = FIRST;
-    // Alarms belong to members that no longer exist.
-    state.alarms.clear();
 
     if to.data_dir.read_dir().is_ok_and(|mut entries| entries.next().is_some()) {
         return Err(SnapshotError::Taken(to.data_dir.clone()));

@@ -136,6 +136,15 @@ pub(crate) fn locked<T>(pki: &Path, work: impl FnOnce() -> Result<T>) -> Result<
     work()
 }
 
+/// Those that this server knows of.
+///
+/// # Errors
+///
+/// When its list of hosts is damaged.
+pub fn revoked_hosts(layout: &crate::Layout) -> Result<Vec<NodeName>> {
+    Ok(Hosts::read(&layout.pki())?.those(false).cloned().collect())
+}
+
 /// Lists the users of the revoked hosts for the store, which refuses them also while it has no users, or those of an old snapshot.
 pub(crate) fn tell_store_of_revoked(pki: &Path) -> Result<()> {
     if !place(pki).exists() {

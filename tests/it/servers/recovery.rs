@@ -328,6 +328,7 @@ fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
 fn an_only_server_comes_back_on_another_machine() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
+        .destructive_step("a host that has left", |hosts| a_host_that_has_left_stays_out(hosts))
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .destructive_step("a copy from before servers", |hosts| {
             a_copy_from_before_there_were_servers_undoes_no_revocation(hosts)
@@ -338,6 +339,21 @@ fn an_only_server_comes_back_on_another_machine() {
         .stage("a second recovery", two_recovered_stores_say_so)
         .stage("back to a former store", a_host_can_return_to_a_store_that_it_has_left)
         .run();
+}
+
+/// Regression: for 15 minutes its pods were backends and passed policies, and all was OK.
+fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.2"))?;
+    a1.run("causeway kvstore snapshot save /mnt/store.snapshot")?;
+    hosts.host("a4")?.run("causeway leave --force")?;
+    let keys = a1.run(
+        "causeway recover --snapshot /mnt/store.snapshot --force >/dev/null; causeway kvstore get --recursive c",
+    )?;
+    let keys: Vec<&str> = keys.lines().filter_map(|line| line.split(' ').next()).collect();
+    ensure!(keys.contains(&"cilium/state/nodes/v1/alpha/a1"), "{keys:?}");
+    ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
+    Ok(())
 }
 
 /// Regression: the snapshot had the revocation under a key that the copy lacks.

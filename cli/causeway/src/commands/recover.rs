@@ -2,6 +2,7 @@
 //!
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
+mod departed;
 mod objections;
 mod survey;
 
@@ -14,7 +15,9 @@ use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
+use model::{ClusterName, NodeName};
 
+use self::departed::keys_of_departed;
 use self::objections::{Position, losses, may_change_soon, objection, would_go_on};
 use self::survey::Survey;
 use super::host::{self, Host};
@@ -65,7 +68,8 @@ pub(super) struct Recovery {
     /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
     former_members: FormerMembers,
-    first_store_key: String,
+    cluster: ClusterName,
+    revoked: Vec<NodeName>,
     replaces_working_store: bool,
 }
 
@@ -208,8 +212,8 @@ impl Recovery {
         }
         let former_members = FormerMembers::with(&data, peer_urls);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
-        let first_store_key = wire::own::ipam_first_store_key(&cluster);
-        Ok(Self { data, source, cluster_ids, former_members, first_store_key, replaces_working_store })
+        let revoked = bootstrap::revoked_hosts(layout)?;
+        Ok(Self { data, source, cluster_ids, former_members, cluster, revoked, replaces_working_store })
     }
 
     /// For an only member that moves to another address. This machine may be a copy, whose original must stop when it returns.
@@ -238,7 +242,8 @@ impl Recovery {
             data,
             source: Source::OwnData,
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
-            first_store_key: String::new(),
+            cluster: bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name,
+            revoked: Vec::new(),
             replaces_working_store: false,
         }))
     }
@@ -259,9 +264,11 @@ impl Recovery {
             bootstrap::disable(UNIT)?;
             let done = match &self.source {
                 Source::OwnData => kvstore_server::force_new_cluster(&self.data, &self.cluster_ids).map_err(Into::into),
-                Source::Snapshot(file) => self.replace_data(|to| snapshot::restore(file, to).map(drop)),
+                Source::Snapshot(file) => self.restore(file),
                 // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
-                Source::Nothing => self.replace_data(|to| snapshot::restore_empty(to, &self.first_store_key, "0")),
+                Source::Nothing => self.replace_data(|to| {
+                    snapshot::restore_empty(to, &wire::own::ipam_first_store_key(&self.cluster), "0")
+                }),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
@@ -271,6 +278,16 @@ impl Recovery {
             }
             done.with_context(|| format!("recover the store in {}", self.data.display()))
         })
+    }
+
+    fn restore(&self, file: &Path) -> Result<()> {
+        let saved = snapshot::keys(file, wire::own::ROOT)?;
+        let replaced = snapshot::keys_of_stopped(&self.data, wire::own::ROOT).ok();
+        let left_out = keys_of_departed(&self.cluster, &saved, replaced.as_ref(), &self.revoked);
+        if replaced.is_none() {
+            eprintln!("if hosts have left since the snapshot, run `causeway node remove NAME --force` for each");
+        }
+        self.replace_data(|to| snapshot::restore(file, &Restore { left_out, ..to.clone() }).map(drop))
     }
 
     fn replace_data(&self, create: impl FnOnce(&Restore) -> Result<(), snapshot::SnapshotError>) -> Result<()> {
