@@ -44,7 +44,9 @@ pub(super) fn outlives_its_nodes(stage: &mut Stage) -> Result<String> {
 
 /// As a node pool does it: the machine is gone as soon as the drain has ended.
 fn replace_first(stage: &mut Stage, machines: &mut VecDeque<Node>, number: u8) -> Result<()> {
-    machines.push_back(add_machine(stage, number)?);
+    let new = add_machine(stage, number)?;
+    stage.east.kubectl(&format!("wait node/{} --for=condition=Ready --timeout=3m", new.plan.name))?;
+    machines.push_back(new);
     let mut old = machines.pop_front().context("there is a machine")?;
     stage.east.wait_for_rollout("kube-system")?;
     stage
