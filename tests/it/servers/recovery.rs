@@ -347,9 +347,8 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.2"))?;
     a1.run("causeway kvstore snapshot save /mnt/store.snapshot")?;
     hosts.host("a4")?.run("causeway leave --force")?;
-    let keys = a1.run(
-        "causeway recover --snapshot /mnt/store.snapshot --force >/dev/null; causeway kvstore get --recursive c",
-    )?;
+    a1.run("causeway recover --snapshot /mnt/store.snapshot --force")?;
+    let keys = a1.run("for prefix in cilium/ causeway/; do causeway kvstore get --recursive $prefix; done")?;
     let keys: Vec<&str> = keys.lines().filter_map(|line| line.split(' ').next()).collect();
     ensure!(keys.contains(&"cilium/state/nodes/v1/alpha/a1"), "{keys:?}");
     ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
