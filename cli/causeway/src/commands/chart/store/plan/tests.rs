@@ -198,7 +198,7 @@ fn the_only_member_hands_its_data_over() {
         (3, "a voter control drained, b learner, c, d", "ab"),
         (3, "a voter control cordoned, b voter, c, d", "b"),
         (3, "a voter control drained silent, b", "ab+"),
-        (3, "a voter control drained down silent, b", "a"),
+        (3, "a voter control drained down silent, b", "ab+"),
     ]);
 }
 
@@ -339,7 +339,7 @@ fn a_founding_that_may_lose_writes_is_told() {
 fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
     check(&[
         (1, "a voter down gpu evictable silent, b", "a"),
-        (1, "a voter down cordoned silent, b", "a"),
+        (1, "a voter down cordoned silent, b", "ab+"),
         (1, "a voter down windows silent, b", "b!"),
         (3, "a voter down cordoned silent, b voter down cordoned, c", "ab"),
         (3, "a voter down cordoned silent, b voter #5, c", "b="),
