@@ -341,7 +341,7 @@ fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
         (1, "a voter down gpu evictable silent, b", "a"),
         (1, "a voter down cordoned silent, b", "ab+"),
         (1, "a voter down windows silent, b", "b!"),
-        (3, "a voter down cordoned silent, b voter down cordoned, c", "ab"),
+        (3, "a voter down cordoned silent, b voter down cordoned, c", "abc+"),
         (3, "a voter down cordoned silent, b voter #5, c", "b="),
     ]);
     assert!(with_plan(1, "a voter down, b", |plan| plan.awaited()).unwrap().contains("waits for a"));
