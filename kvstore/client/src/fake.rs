@@ -217,15 +217,15 @@ impl State {
     fn range(&self, range: &Range) -> Result<RangeResult, Cause> {
         let limit = if range.limit == 0 { usize::MAX } else { range.limit as usize };
         let mut kvs = match range.revision {
-            0 => self.history.range(range).take(limit.saturating_add(1)).collect(),
+            0 => self.history.range(range).collect(),
             at => self.history.range_at(range, at)?,
         };
-        let more = kvs.len() > limit;
+        let (count, more) = (kvs.len(), kvs.len() > limit);
         kvs.truncate(limit);
         let size: usize = kvs.iter().map(|kv| kv.key.len() + kv.value.len()).sum();
         match self.max_answer {
             Some(max) if size > max => Err(Cause::TooLarge(format!("{size} bytes, limit {max}"))),
-            _ => Ok(RangeResult { header: self.header(), kvs, more, count: 0 }),
+            _ => Ok(RangeResult { header: self.header(), kvs, more, count }),
         }
     }
 }

@@ -47,13 +47,6 @@ impl Following {
         Self { backend, core, stream: None, request: None, told: VecDeque::new() }
     }
 
-    /// For few keys, of which no change may be missed: see [`ListWatch::list_after_interruptions`].
-    #[must_use]
-    pub fn listing_after_interruptions(mut self) -> Self {
-        self.core.list_after_interruptions();
-        self
-    }
-
     /// For a store that is not trusted. [`next`](Self::next) then returns no event whenever
     /// [`violation`](Self::violation) has changed.
     #[must_use]

@@ -25,7 +25,7 @@ impl Import {
         let prefix = own::objects_prefix(&self.cluster);
         async move {
             wait_for_access(&*self.store, &prefix, &mut first).await;
-            let mut following = Following::new(Arc::clone(&self.store), prefix.clone()).listing_after_interruptions();
+            let mut following = Following::new(Arc::clone(&self.store), prefix.clone());
             loop {
                 let events = following.next().await;
                 write(&writer, &prefix, &events);

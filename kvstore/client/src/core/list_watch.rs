@@ -15,6 +15,10 @@
 //! etcd's cluster id is not enough as proof, because a wiped store gets the same one. So the revision must not be lower
 //! than ours either, and the newest put that we know must still be readable, now or at its own revision.
 //!
+//! That proves the history only up to this put: a store that came back from a later image may have gone another way since. So
+//! it must also have as many keys at our revision as we do, and the watch resumes right after the put. If it then tells of
+//! anything up to our revision but the deletes of keys that we lack, a list finds the difference.
+//!
 //! A store that is not trusted is followed within [`Limits`].
 
 mod guard;
@@ -94,8 +98,6 @@ pub struct ListWatch {
     done: bool,
     /// The reader asked for the next list, so it does not count against the store's rate.
     is_wanted: bool,
-    /// What follows an interrupted watch.
-    after_interruption: Next,
     /// `None` for a store that is trusted.
     guard: Option<Guard>,
     /// When the last violation is cleared, if the watch is still running then.
@@ -124,6 +126,8 @@ enum State {
         old: bool,
         next: Next,
     },
+    /// The last part of the proof, if our revision is later than the newest put.
+    Counting,
     Listing,
     Watching,
 }
@@ -162,7 +166,6 @@ impl ListWatch {
             backoff: RETRY,
             done: false,
             is_wanted: false,
-            after_interruption: Next::Watch,
             guard: None,
             violation_ends: None,
             effects: VecDeque::new(),
@@ -172,12 +175,6 @@ impl ListWatch {
     /// Follows within limits. Whenever [`violation`](Self::violation) changes, an empty list of events is emitted.
     pub fn limit(&mut self, limits: Limits) {
         self.guard = Some(Guard::new(limits));
-    }
-
-    /// Never resumes a watch. A store that was put back from an image passes the proof if it has the newest put and has passed our
-    /// revision again, and a resumed watch would miss what was written up to there.
-    pub fn list_after_interruptions(&mut self) {
-        self.after_interruption = Next::List;
     }
 
     /// The limit that the store has violated recently.
@@ -231,6 +228,9 @@ impl ListWatch {
     }
 
     pub fn handle_proof(&mut self, now: Instant, answer: Result<RangeResult, Error>, jitter: f64) {
+        if matches!(self.state, State::Counting) {
+            return self.handle_count(now, answer, jitter);
+        }
         let State::Proving { old, next } = self.state else { return };
         let Some(store) = &self.store else { return };
         let same = |found: &RangeResult| {
@@ -241,7 +241,7 @@ impl ListWatch {
             Ok(found) if found.header.cluster_id != store.cluster_id => self.unknown(),
             Ok(found) if found.header.revision < store.revision => self.unknown(),
             Ok(found) if same(&found) => match next {
-                Next::Watch => self.watch(),
+                Next::Watch => self.count(),
                 Next::List | Next::Page => self.list(),
             },
             // Overwritten or deleted since: it must still be readable as it was.
@@ -251,6 +251,15 @@ impl ListWatch {
                 Cause::Compacted(_) | Cause::FutureRevision | Cause::ClusterChanged { .. } => self.unknown(),
                 _ => self.wait(now, jitter, next),
             },
+        }
+    }
+
+    fn handle_count(&mut self, now: Instant, answer: Result<RangeResult, Error>, jitter: f64) {
+        let Some(Store { newest: Some(newest), .. }) = &self.store else { return self.list() };
+        match answer {
+            Ok(found) if found.count == self.known.proven() => self.watch_after(newest.mod_revision),
+            Ok(_) | Err(Error { cause: Cause::Compacted(_), .. }) => self.list(),
+            Err(error) => self.wait(now, jitter, if error.is_retryable() { Next::Watch } else { Next::List }),
         }
     }
 
@@ -315,6 +324,15 @@ impl ListWatch {
         self.state = State::Proving { old, next };
     }
 
+    fn count(&mut self) {
+        let Some(Store { revision, newest: Some(newest), .. }) = &self.store else { return self.list() };
+        if newest.mod_revision >= *revision {
+            return self.watch_after(*revision);
+        }
+        self.effects.push_back(Effect::Prove(self.whole.clone().limit(1).at(*revision)));
+        self.state = State::Counting;
+    }
+
     fn unknown(&mut self) {
         self.store = None;
         self.known.mark_unproven();
@@ -322,9 +340,8 @@ impl ListWatch {
         self.list();
     }
 
-    fn watch(&mut self) {
-        let from = self.store.as_ref().map_or(0, |store| store.revision) + 1;
-        self.effects.push_back(Effect::Watch { range: self.whole.clone(), from });
+    fn watch_after(&mut self, revision: Revision) {
+        self.effects.push_back(Effect::Watch { range: self.whole.clone(), from: revision.saturating_add(1) });
         self.state = State::Watching;
     }
 }

@@ -144,6 +144,15 @@ impl Known {
         self.unproven
     }
 
+    pub(super) fn proven(&self) -> usize {
+        self.places.len() - self.unproven
+    }
+
+    pub(super) fn contains(&self, key: &[u8]) -> bool {
+        let key = rest(&self.prefix, key);
+        self.places.find(self.hasher.hash_one(key), |at| key_at(&self.records, *at) == key).is_some()
+    }
+
     fn change_all(&mut self, change: impl Fn(i64) -> i64) {
         for at in &self.places {
             let entry = Entry(change(entry_at(&self.records, *at).0));

@@ -86,7 +86,7 @@ impl ListWatch {
             return self.stop(now, violation, jitter);
         }
         self.violation_ends = self.violation().map(|_| now + QUIET_PERIOD);
-        self.watch();
+        self.watch_after(revision);
     }
 
     /// The changes in a page. With limits, all but the last few are emitted at once.

@@ -27,6 +27,10 @@ fn found(revision: Revision, kvs: &[KeyValue]) -> Result<RangeResult, Error> {
     })
 }
 
+fn counted(count: usize) -> Result<RangeResult, Error> {
+    found(11, &[kv("p/a", "1", 5)]).map(|first| RangeResult { count, ..first })
+}
+
 fn batch(events: &[KeyEvent]) -> Result<WatchBatch, Error> {
     Ok(WatchBatch { header: Header { cluster_id: CLUSTER, revision: 0 }, events: events.to_vec() })
 }
@@ -227,7 +231,43 @@ fn a_watch_goes_on_where_it_ended_if_the_store_proves_itself() {
     interrupted(&mut core, now, ended());
     assert_eq!(drain(&mut core), ["prove p/b@0"]);
     core.handle_proof(now, found(11, &[kv("p/b", "2", 6)]), 0.0);
-    assert_eq!(drain(&mut core), ["watch 11"]);
+    assert_eq!(drain(&mut core), ["prove p/@10"]);
+    core.handle_proof(now, counted(2), 0.0);
+    assert_eq!(drain(&mut core), ["watch 7"]);
+    let repeated = KeyEvent::Delete { key: "p/gone".into(), revision: 8 };
+    core.handle_batch(now, batch(&[repeated, KeyEvent::Put(kv("p/c", "3", 11))]), 0.0);
+    assert_eq!(drain(&mut core), ["+p/c@11"]);
+    // Nothing is known beyond this put, so it is the whole proof.
+    interrupted(&mut core, now, ended());
+    assert_eq!(drain(&mut core), ["prove p/c@0"]);
+    core.handle_proof(now, found(20, &[kv("p/c", "3", 11)]), 0.0);
+    assert_eq!(drain(&mut core), ["watch 12"]);
+}
+
+/// Regression: the store had passed our revision again, and the watch resumed behind what was written up to there.
+#[test]
+fn a_store_that_went_another_way_after_the_newest_put_is_listed() {
+    let now = Instant::now();
+    let counting = || {
+        let mut core = watching(now);
+        interrupted(&mut core, now, ended());
+        core.handle_proof(now, found(40, &[kv("p/b", "2", 6)]), 0.0);
+        drain(&mut core);
+        core
+    };
+    for count in [counted(1), counted(3), Err(failed(Cause::Compacted(30)))] {
+        let mut core = counting();
+        core.handle_proof(now, count, 0.0);
+        assert_eq!(drain(&mut core), ["list p/@0"]);
+    }
+    for missed in [KeyEvent::Put(kv("p/a", "other", 9)), KeyEvent::Delete { key: "p/a".into(), revision: 9 }] {
+        let mut core = counting();
+        core.handle_proof(now, counted(2), 0.0);
+        core.handle_batch(now, batch(&[missed]), 0.0);
+        core.handle_timeout(core.poll_timeout().unwrap());
+        core.handle_proof(now, found(40, &[kv("p/b", "2", 6)]), 0.0);
+        assert_eq!(drain(&mut core), ["watch 7", "prove p/b@0", "list p/@0"]);
+    }
 }
 
 #[test]
@@ -239,7 +279,8 @@ fn what_was_overwritten_is_proven_at_its_own_revision() {
     core.handle_proof(now, found(11, &[kv("p/b", "other", 11)]), 0.0);
     assert_eq!(drain(&mut core), ["prove p/b@6"]);
     core.handle_proof(now, found(11, &[kv("p/b", "2", 6)]), 0.0);
-    assert_eq!(drain(&mut core), ["watch 11"]);
+    core.handle_proof(now, counted(2), 0.0);
+    assert_eq!(drain(&mut core), ["prove p/@10", "watch 7"]);
 }
 
 #[test]

@@ -17,8 +17,7 @@ impl ListWatch {
         let batch = match answer {
             Ok(batch) => batch,
             Err(error) => {
-                let next =
-                    if matches!(error.cause, Cause::Compacted(_)) { Next::List } else { self.after_interruption };
+                let next = if matches!(error.cause, Cause::Compacted(_)) { Next::List } else { Next::Watch };
                 return self.wait(now, jitter, next);
             }
         };
@@ -27,8 +26,13 @@ impl ListWatch {
             KeyEvent::Delete { revision, .. } => *revision,
         };
         let foreign = batch.header.cluster_id != store.cluster_id;
-        if foreign || batch.events.iter().any(|event| revision_of(event) <= store.revision) {
-            // Another store answers, or its revision has gone back.
+        let changes_the_past = |event: &KeyEvent| match event {
+            KeyEvent::Put(kv) => kv.mod_revision <= store.revision,
+            // A resumed watch repeats the deletes since the newest put.
+            KeyEvent::Delete { key, revision } => *revision <= store.revision && self.known.contains(key),
+        };
+        if foreign || batch.events.iter().any(changes_the_past) {
+            // Another store answers, or this one has another history.
             return self.wait(now, jitter, Next::List);
         }
         let mut events = Vec::with_capacity(batch.events.len());
