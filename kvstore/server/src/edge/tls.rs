@@ -131,7 +131,14 @@ impl Tls {
         let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
         let common_name = leaf.and_then(common_name::common_name).map(Arc::from);
         let revocation = self.config.trusted_ca_file.as_deref().zip(common_name.as_ref());
-        let revocation = revocation.and_then(|(authorities, name)| Revocation::find(authorities, name)).map(Arc::new);
+        let revocation = match revocation.map_or(Ok(None), |(authorities, name)| Revocation::find(authorities, name)) {
+            Ok(revocation) => revocation.map(Arc::new),
+            // The client is not told that it has no permission, so it tries again, or another member.
+            Err(error) => {
+                tracing::warn!(%error, "closed a client's connection");
+                return Ok(None);
+            }
+        };
         Ok(Some((stream, Peer { common_name, revocation, secure: true, ..Peer::default() })))
     }
 }

@@ -108,6 +108,20 @@ async fn each_fault_of_a_clients_certificate_is_refused() {
     store.secure_client(&ca, Some("good")).await.unwrap();
 }
 
+/// Regression: a list that could not be read, or began with a byte order mark, let a revoked name in.
+#[tokio::test(flavor = "multi_thread")]
+async fn the_list_of_revoked_names_fails_closed() {
+    let folder = tempfile::tempdir().unwrap();
+    let ca = Authority::new(folder.path(), "ca");
+    let store = Store::tls(&ca, |tls| tls.trusted_ca_file = Some(ca.ca()));
+    ca.issue("host", Spec::default());
+    let lists: [(&[u8], bool); 3] = [(b"\xef\xbb\xbfhost\r\n", false), (b"\xff\n", false), (b"other\n", true)];
+    for (list, is_served) in lists {
+        std::fs::write(ca.ca().with_extension("revoked"), list).unwrap();
+        assert_eq!(store.secure_client(&ca, Some("host")).await.is_ok(), is_served, "{list:?}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn a_clients_name_must_be_one_that_is_allowed() {
     let folder = tempfile::tempdir().unwrap();

@@ -4,7 +4,7 @@
 //! empty or restored store lacks them or has old ones.
 
 use std::{
-    io::ErrorKind,
+    io::{self, ErrorKind},
     path::{Path, PathBuf},
     sync::Arc,
 };
@@ -16,21 +16,32 @@ pub(crate) struct Revocation {
     name: Arc<str>,
 }
 
+/// Nobody can tell whether a client is revoked.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot read the revoked names in {}: {source}", file.display())]
+pub(super) struct Unreadable {
+    file: PathBuf,
+    source: io::Error,
+}
+
 impl Revocation {
-    pub(super) fn find(trusted_ca_file: &Path, name: &Arc<str>) -> Option<Self> {
-        Some(Self { file: trusted_ca_file.with_extension("revoked"), name: Arc::clone(name) }).filter(Self::holds)
+    pub(super) fn find(trusted_ca_file: &Path, name: &Arc<str>) -> Result<Option<Self>, Unreadable> {
+        let revocation = Self { file: trusted_ca_file.with_extension("revoked"), name: Arc::clone(name) };
+        match revocation.is_listed() {
+            Ok(is_listed) => Ok(is_listed.then_some(revocation)),
+            Err(source) => Err(Unreadable { file: revocation.file, source }),
+        }
     }
 
-    /// A file that cannot be read lets all in, as none does: a lack of file descriptors must not shut out every client.
     pub(crate) fn holds(&self) -> bool {
+        self.is_listed().unwrap_or(true)
+    }
+
+    fn is_listed(&self) -> io::Result<bool> {
         match std::fs::read_to_string(&self.file) {
-            Ok(names) => names.lines().any(|name| name.trim() == &*self.name),
-            Err(error) => {
-                if error.kind() != ErrorKind::NotFound {
-                    tracing::warn!(file = %self.file.display(), %error, "cannot read the revoked names");
-                }
-                false
-            }
+            Ok(names) => Ok(names.trim_start_matches('\u{feff}').lines().any(|name| name.trim() == &*self.name)),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+            Err(error) => Err(error),
         }
     }
 }
