@@ -54,10 +54,11 @@ pub struct Args {
 /// The longest `--timeout`, which is also that of the agent.
 const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 
-pub async fn run(args: Args) -> Result<ExitCode> {
+/// `server_fault`: what the files of this host tell of its member of the store, which no probe finds.
+pub async fn run(args: Args, server_fault: Option<&str>) -> Result<ExitCode> {
     ensure!(args.timeout <= MAX_TIMEOUT, "--timeout is {:?}, and may be at most {MAX_TIMEOUT:?}", args.timeout);
     let examinations = if args.this_node {
-        vec![node::examine(&args.socket).await]
+        vec![node::examine(&args.socket, server_fault).await]
     } else if args.kubernetes.is_given() || !args.multi_cluster.is_empty() {
         let others = args.multi_cluster.iter().map(|context| Some(context.as_str()));
         let contexts = [args.kubernetes.context.as_deref()].into_iter().chain(others);
@@ -66,7 +67,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
         try_join_all(contexts.map(examine)).await?.concat()
     } else {
         cli_support::kubernetes::suggest_context(&args.socket);
-        through_store(&args.socket, args.timeout).await
+        through_store(&args.socket, args.timeout, server_fault).await
     };
     let diagnosis = Diagnosis::of(&examinations);
     match (args.output.output, args.this_node) {
@@ -78,7 +79,7 @@ pub async fn run(args: Args) -> Result<ExitCode> {
 }
 
 /// Asks all nodes of this host's cluster. If that is not possible, this node is still examined.
-async fn through_store(socket: &Socket, limit: Duration) -> Vec<Examination> {
+async fn through_store(socket: &Socket, limit: Duration, server_fault: Option<&str>) -> Vec<Examination> {
     let ask = async {
         let options: agent_options::Options = node::ask(socket, paths::OPTIONS).await?;
         let path = format!("{}?timeout={}", paths::EXAMINATION, limit.as_secs().max(1));
@@ -98,7 +99,7 @@ async fn through_store(socket: &Socket, limit: Duration) -> Vec<Examination> {
             answers.into_iter().map(examination).collect()
         }
         Err(failure) => {
-            let mut own = node::examine(socket).await;
+            let mut own = node::examine(socket, server_fault).await;
             if own.findings.iter().all(|finding| finding.layer != Layer::Agent) {
                 let message = format!("the other nodes cannot be asked: {failure:#}");
                 own.findings.push(error(

@@ -149,6 +149,7 @@ fn a_restored_delete_removes_no_later_object(hosts: &Hosts) -> Result<()> {
     for host in [a1, a2] {
         says(host, "causeway status || true", |status| status.contains("lacks CiliumNetworkPolicy/default/web"))?;
     }
+    says(a2, "causeway doctor --this-node || true", |found| found.contains("lacks CiliumNetworkPolicy/default/web"))?;
     is_in_force(hosts)?;
     a2.run("systemctl restart causeway-agent")?;
     says(a1, "causeway kvstore get causeway/v1/alpha/kept-objects/a2 || true", |kept| kept.contains("web@"))?;

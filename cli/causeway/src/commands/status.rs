@@ -150,7 +150,7 @@ async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::Mem
 
 /// What is wrong with voters of the store. Whoever restarts servers one by one must not go on meanwhile.
 async fn ill_voters(args: &Args) -> Option<String> {
-    if let Some(fault) = own_fault() {
+    if let Some(fault) = server_fault() {
         return Some(format!("store members: {fault}"));
     }
     let members = member_states(args, VOTERS_WITHIN).await?;
@@ -160,7 +160,7 @@ async fn ill_voters(args: &Args) -> Option<String> {
 }
 
 /// What the store does not tell of this server.
-fn own_fault() -> Option<String> {
+pub(crate) fn server_fault() -> Option<String> {
     let layout = bootstrap::Layout::default();
     retired_member(&layout).map(str::to_owned).or_else(|| {
         let lost = bootstrap::lost_key(&layout)?;
@@ -185,7 +185,7 @@ fn retired_member(layout: &bootstrap::Layout) -> Option<&'static str> {
 
 /// A line for a store with several members.
 async fn members(args: &Args) -> Option<String> {
-    let (members, own_fault) = (member_states(args, MEMBERS_WITHIN).await?, own_fault());
+    let (members, own_fault) = (member_states(args, MEMBERS_WITHIN).await?, server_fault());
     let msg = own_fault.iter().cloned().chain(members.iter().map(ToString::to_string));
     let msg = msg.collect::<Vec<_>>().join(", ");
     let is_well = own_fault.is_none() && members.iter().all(kvstore::MemberState::is_well);

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Result, anyhow};
-use api::{DataPaths, Examination, Finding, Healthz, Layer, paths};
+use api::{AlarmGroup, DataPaths, Examination, Finding, Healthz, Layer, Severity, paths};
 use cli_support::client::Socket;
 use futures_util::{StreamExt, stream};
 use serde::de::DeserializeOwned;
@@ -30,7 +30,7 @@ pub(super) async fn ask<T: DeserializeOwned>(socket: &Socket, path: &str) -> Res
     answer.unwrap_or_else(|_| Err(anyhow!("the agent does not answer within {AGENT:?}")))
 }
 
-pub(super) async fn examine(socket: &Socket) -> Examination {
+pub(super) async fn examine(socket: &Socket, server_fault: Option<&str>) -> Examination {
     let platform = Platform::here();
     let options = ask::<Options>(socket, paths::OPTIONS).await;
     let (cluster, node) = match &options {
@@ -38,10 +38,14 @@ pub(super) async fn examine(socket: &Socket) -> Examination {
         Err(_) => ("-".to_owned(), "this node".to_owned()),
     };
     let examined = async { with_agent(socket, &options?, &platform).await };
-    match examined.await {
+    let mut examination = match examined.await {
         Ok(examination) => Examination { cluster, node, ..examination },
         Err(error) => silent(&cluster, &node, &format!("{error:#}"), &platform.restart_agent()),
-    }
+    };
+    let fix = "causeway token --server    # on another server: prints the TOKEN";
+    let of_server = server_fault.map(|fault| super::error(Layer::Store, &examination.cluster, fault, fix));
+    examination.findings.extend(of_server);
+    examination
 }
 
 async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> Result<Examination> {
@@ -64,6 +68,9 @@ async fn with_agent(socket: &Socket, options: &Options, platform: &Platform) -> 
     findings.extend(data_path::findings(&data_paths, options, &config?, &encryption, platform));
     let is_losing = findings.iter().any(|finding| finding.layer >= Layer::Name && finding.layer != Layer::Ranges);
     findings.extend(host::findings(options, host::filtered_packets().saturating_sub(filtered), is_losing));
+    if findings.iter().all(|finding| finding.severity != Severity::Error) {
+        findings.extend(about_alarms(own, &health));
+    }
     findings.extend(about_releases(own, &health));
     let names = remotes.iter().map(|report| &report.name).chain(states.iter().map(|state| &state.name));
     let remotes = names.cloned().collect::<BTreeSet<_>>().into_iter().collect();
@@ -88,6 +95,21 @@ fn about_releases(cluster: &str, health: &Healthz) -> Vec<Finding> {
         Some(super::warning(Layer::Agent, cluster, message, fix))
     };
     fixes.into_iter().filter_map(finding).collect()
+}
+
+/// An agent that is degraded must not look well because all probes pass. Where one fails, its alarms would only repeat that.
+fn about_alarms(cluster: &str, health: &Healthz) -> Vec<Finding> {
+    let groups = health.alarm_summary.iter().flat_map(|summary| &summary.groups);
+    let finding = |AlarmGroup { name, message, .. }: &AlarmGroup| {
+        super::warning(
+            Layer::Agent,
+            cluster,
+            format!("{name}: {message}"),
+            "causeway status --verbose    # on that node",
+        )
+    };
+    let is_of_releases = |name: &str| [api::NODES_BEHIND, api::PREPARED_FOR_DOWNGRADE].contains(&name);
+    groups.filter(|group| group.degrading > 0 && !is_of_releases(&group.name)).map(finding).collect()
 }
 
 /// Checks the store of each client file. An agent without a directory has no remote clusters.
