@@ -47,21 +47,14 @@ pub struct Summary {
 #[derive(Debug, Clone, Default)]
 pub struct Keys {
     pub revision: i64,
-    pub by_name: BTreeMap<String, Stored>,
-}
-
-#[derive(Debug, Clone)]
-pub struct Stored {
-    pub value: Vec<u8>,
-    /// 0 for none.
-    pub lease: i64,
+    pub by_name: BTreeMap<String, Vec<u8>>,
 }
 
 /// What a restore takes out of the snapshot before any client sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeftOut {
-    /// With their keys.
-    pub leases: BTreeSet<i64>,
+    /// Each lease that has a key with this prefix ends, with all its keys.
+    pub leases_of_prefix: Option<String>,
     pub keys: Vec<String>,
 }
 
@@ -126,18 +119,30 @@ pub fn keys_of_stopped(data_dir: &Path, prefix: &str) -> Result<Keys, RecoverErr
 }
 
 fn keys_of(state: &State, prefix: &str) -> Keys {
-    let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
     let mut keys = Keys { revision: state.store.revision(), ..Keys::default() };
-    state.store.each(&from_prefix, keys.revision, |kv| {
+    each_key(state, prefix, |key, value, _| {
+        keys.by_name.insert(String::from_utf8_lossy(key).into_owned(), value.to_vec());
+    });
+    keys
+}
+
+fn leases_of(state: &State, prefix: &str) -> BTreeSet<i64> {
+    let mut leases = BTreeSet::new();
+    each_key(state, prefix, |_, _, lease| leases.extend((lease != 0).then_some(lease)));
+    leases
+}
+
+/// `visit` gets the key, its value and its lease.
+fn each_key(state: &State, prefix: &str, mut visit: impl FnMut(&[u8], &[u8], i64)) {
+    let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
+    state.store.each(&from_prefix, state.store.revision(), |kv| {
         let key = kv.key.joined();
         if !key.starts_with(prefix.as_bytes()) {
             return ControlFlow::Break(());
         }
-        let value = Stored { value: kv.value.to_vec(), lease: kv.lease };
-        keys.by_name.insert(String::from_utf8_lossy(&key).into_owned(), value);
+        visit(&key, &kv.value[..], kv.lease);
         ControlFlow::Continue(())
     });
-    keys
 }
 
 /// Writes a snapshot of a member that does not run, which may have stopped for good. It has all of that member's log, and so perhaps
@@ -174,7 +179,8 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     state.alarms.clear();
     let delete =
         |key: &String| Write::DeleteRange(DeleteRangeRequest { key: key.clone().into(), ..Default::default() });
-    for write in to.left_out.leases.iter().copied().map(Write::LeaseRevoke).chain(to.left_out.keys.iter().map(delete)) {
+    let leases = to.left_out.leases_of_prefix.as_ref().map(|prefix| leases_of(&state, prefix)).unwrap_or_default();
+    for write in leases.into_iter().map(Write::LeaseRevoke).chain(to.left_out.keys.iter().map(delete)) {
         state
             .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
             .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;

@@ -113,7 +113,8 @@ impl Hosts {
                 "{}: behind a host's name stands nothing, or the word {REVOKED}",
                 within()
             );
-            hosts.insert(NodeName::try_new(name).with_context(within)?, standing.is_none());
+            // A name that somebody adds once more stays revoked.
+            *hosts.entry(NodeName::try_new(name).with_context(within)?).or_insert(true) &= standing.is_none();
         }
         Ok(Self(hosts))
     }
@@ -134,15 +135,6 @@ pub(crate) fn locked<T>(pki: &Path, work: impl FnOnce() -> Result<T>) -> Result<
     let lock = File::open(&authority).and_then(|file| file.lock().map(|()| file));
     let _lock = lock.with_context(|| format!("lock {}", authority.display()))?;
     work()
-}
-
-/// Those that this server knows of.
-///
-/// # Errors
-///
-/// When its list of hosts is damaged.
-pub fn revoked_hosts(layout: &crate::Layout) -> Result<Vec<NodeName>> {
-    Ok(Hosts::read(&layout.pki())?.those(false).cloned().collect())
 }
 
 /// Lists the users of the revoked hosts for the store, which refuses them also while it has no users, or those of an old snapshot.
@@ -186,7 +178,7 @@ mod tests {
 
     #[test]
     fn lines_that_a_person_wrote_are_understood_or_named() {
-        let hosts = Hosts::parse("# all of them\n\n  a1  # the first\na2 revoked\r\n").unwrap();
+        let hosts = Hosts::parse("# all of them\n\n  a1  # the first\na2 revoked\r\na2\n").unwrap();
         assert_eq!((hosts.names(true), hosts.names(false)), ("a1".to_owned(), "a2".to_owned()));
         for bad in ["a1\na2 gone", "a1\na2 revoked too", "a1\na/2"] {
             let error = format!("{:#}", Hosts::parse(bad).unwrap_err());

@@ -39,7 +39,6 @@ pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join, join_agai
 pub use cluster_options::cluster_options;
 pub use defaults::{lib_dir, remember_defaults, remembered_defaults};
 pub use first_host::{Setup, SetupOptions, check_set_up, set_up};
-pub use hosts::revoked_hosts;
 pub use layout::Layout;
 pub use leave::forget_cluster;
 pub use member::{Membership, membership, node_address, options_of};

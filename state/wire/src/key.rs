@@ -2,6 +2,9 @@
 
 use model::ClusterName;
 
+/// The prefix of all keys of [`Source::State`].
+pub const STATE: &str = "cilium/state/";
+
 /// Cilium's only address space.
 const ADDRESS_SPACE: &str = "default";
 

@@ -127,6 +127,7 @@ fn lost_keys_show_and_come_back(hosts: &Hosts) -> Result<()> {
     let token = a2.run("causeway token --server")?;
     a3.run("cd /etc/causeway/pki; rm members-ca.key member.key; : >store.crt")?;
     refuses(a3, "causeway status --brief", "this server has lost /etc/causeway/pki/members-ca.key")?;
+    says(a2, "causeway doctor || true", |found| found.contains("has lost /etc/causeway/pki/members-ca.key"))?;
     refuses(a3, "causeway token --server", "nothing is changed: this server has lost")?;
     refuses(a2, &format!("causeway join --server 192.168.50.33 {token}"), "ask another server")?;
     a3.run(&format!("causeway join --server 192.168.50.32 {token}"))?;
@@ -347,12 +348,17 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.2"))?;
     a1.run("causeway kvstore snapshot save /mnt/store.snapshot")?;
     hosts.host("a4")?.run("causeway leave --force")?;
-    a1.run("causeway recover --snapshot /mnt/store.snapshot --force")?;
-    let keys = a1.run("for prefix in cilium/ causeway/; do causeway kvstore get --recursive $prefix; done")?;
-    let keys: Vec<&str> = keys.lines().filter_map(|line| line.split(' ').next()).collect();
-    ensure!(keys.contains(&"cilium/state/nodes/v1/alpha/a1"), "{keys:?}");
-    ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
-    Ok(())
+    let restore = |before: &str, prefixes: &str| {
+        a1.run(&format!("{before}; causeway recover --snapshot /mnt/store.snapshot --force; causeway status --wait"))?;
+        let listed = a1.run(&format!("for prefix in {prefixes}; do causeway kvstore get --recursive $prefix; done"))?;
+        let keys: Vec<&str> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
+        ensure!(keys.iter().any(|key| key.starts_with("cilium/state/identities/v1/id/")), "{keys:?}");
+        ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
+        says(a1, "causeway kvstore get --recursive cilium/state/nodes/", |nodes| nodes.contains("/alpha/a1"))
+    };
+    restore("true", "cilium/ causeway/")?;
+    // A new machine cannot know that the range was given back.
+    restore("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*", "cilium/ causeway/v1/alpha/nodes/")
 }
 
 /// Regression: the snapshot had the revocation under a key that the copy lacks.

@@ -15,13 +15,13 @@ use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
-use model::{ClusterName, NodeName};
+use model::ClusterName;
 
-use self::departed::keys_of_departed;
+use self::departed::released_ranges;
 use self::objections::{Position, losses, may_change_soon, objection, would_go_on};
 use self::survey::Survey;
+use super::cluster_snapshot::{check_origin, live_state};
 use super::host::{self, Host};
-use super::snapshot_origin::check_origin;
 
 const UNIT: &str = "causeway-store";
 /// The revision at which a store begins after `--empty`.
@@ -69,7 +69,6 @@ pub(super) struct Recovery {
     cluster_ids: Vec<u64>,
     former_members: FormerMembers,
     cluster: ClusterName,
-    revoked: Vec<NodeName>,
     replaces_working_store: bool,
 }
 
@@ -212,8 +211,7 @@ impl Recovery {
         }
         let former_members = FormerMembers::with(&data, peer_urls);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
-        let revoked = bootstrap::revoked_hosts(layout)?;
-        Ok(Self { data, source, cluster_ids, former_members, cluster, revoked, replaces_working_store })
+        Ok(Self { data, source, cluster_ids, former_members, cluster, replaces_working_store })
     }
 
     /// For an only member that moves to another address. This machine may be a copy, whose original must stop when it returns.
@@ -243,7 +241,6 @@ impl Recovery {
             source: Source::OwnData,
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
             cluster: bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name,
-            revoked: Vec::new(),
             replaces_working_store: false,
         }))
     }
@@ -281,11 +278,9 @@ impl Recovery {
     }
 
     fn restore(&self, file: &Path) -> Result<()> {
-        let saved = snapshot::keys(file, wire::own::ROOT)?;
-        let replaced = snapshot::keys_of_stopped(&self.data, wire::own::ROOT).ok();
-        let left_out = keys_of_departed(&self.cluster, &saved, replaced.as_ref(), &self.revoked);
-        if replaced.is_none() {
-            eprintln!("if hosts have left since the snapshot, run `causeway node remove NAME --force` for each");
+        let mut left_out = live_state();
+        if let Ok(replaced) = snapshot::keys_of_stopped(&self.data, wire::own::ROOT) {
+            left_out.keys = released_ranges(&self.cluster, &snapshot::keys(file, wire::own::ROOT)?, &replaced);
         }
         self.replace_data(|to| snapshot::restore(file, &Restore { left_out, ..to.clone() }).map(drop))
     }

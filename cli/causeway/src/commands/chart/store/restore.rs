@@ -16,7 +16,7 @@ use model::ClusterName;
 
 use super::record::{Record, Role, Snapshot};
 use crate::commands::chart::Object;
-use crate::commands::snapshot_origin::check_origin;
+use crate::commands::cluster_snapshot::{check_origin, live_state};
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_millis(500);
@@ -81,7 +81,8 @@ impl Restore {
         ensure!(received == self.bytes, "only {received} of {} bytes have arrived", self.bytes);
         self.cluster_name.iter().try_for_each(|own| check_origin(file.path(), own))?;
         files::remove(&unfinished)?;
-        snapshot::restore(file.path(), &snapshot::Restore { data_dir: unfinished.clone(), ..Default::default() })?;
+        let to = snapshot::Restore { data_dir: unfinished.clone(), left_out: live_state(), ..Default::default() };
+        snapshot::restore(file.path(), &to)?;
         files::remove(&target)?;
         std::fs::rename(&unfinished, &target).with_context(|| format!("create {}", target.display()))
     }

@@ -1,11 +1,17 @@
-//! Whether a snapshot is of this cluster, as far as the names in its keys tell.
+//! The rules for restoring the store of a cluster, on plain hosts and on Kubernetes: which snapshots fit, and what stays out.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Result, bail};
-use kvstore_server::snapshot;
+use kvstore_server::snapshot::{self, LeftOut};
 use model::ClusterName;
+
+/// The nodes, pods and Services that processes keep on their leases. Those that run write them again, and until then readers keep
+/// what they know. The snapshot's would bring back what has gone since, and let a node that is away seem to have no newer pods.
+pub(super) fn live_state() -> LeftOut {
+    LeftOut { leases_of_prefix: Some(wire::key::STATE.to_owned()), keys: Vec::new() }
+}
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.
 pub(super) fn check_origin(file: &Path, own: &ClusterName) -> Result<()> {
