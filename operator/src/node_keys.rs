@@ -7,11 +7,13 @@ use std::time::Duration;
 use anyhow::Result;
 use bytes::Bytes;
 use kvstore::{Backend, Cause, Compare, KeyValue, LeaseId, Op, Range, Txn, list};
-use model::{ClusterName, NodeName, Prefix};
+use model::{ClusterName, Node, NodeName, Prefix};
 use wire::{Source, identity, ip, own};
 
 /// How long a node's key says that it is removed before it is deleted, so that API servers and mirrors pass that on.
 const ANNOUNCED: Duration = Duration::from_secs(1);
+
+const STAND_IN_TTL: Duration = Duration::from_secs(60);
 
 /// The keys of a node in the store.
 #[derive(Debug, Default)]
@@ -24,6 +26,8 @@ pub struct NodeKeys {
     own: Vec<Bytes>,
     /// The one of them that other nodes import.
     published: Option<KeyValue>,
+    /// A key and a value that stand in for that one if the store lacks it. After a restore, readers still have the node.
+    stand_in: Option<(Bytes, Vec<u8>)>,
     ranges: Vec<Prefix>,
     /// The key that must be updated when a pod CIDR is released.
     turn: Bytes,
@@ -69,6 +73,10 @@ impl NodeKeys {
         for kv in list(store, prefix.clone(), 0).await?.kvs.iter().filter(|kv| kv.key != node_key.as_bytes()) {
             let key = String::from_utf8_lossy(&kv.key);
             let other = wire::node::decode(&key, key.strip_prefix(&prefix).unwrap_or_default(), &kv.value);
+            if let (Ok(other), None, None) = (&other, &left.published, &left.stand_in) {
+                let node = Node::new(name.clone(), cluster.clone(), other.cluster_id);
+                left.stand_in = Some((node_key.clone().into(), wire::node::encode(&node)));
+            }
             hosts.retain(|ip| !other.iter().flat_map(|node| node.addresses.iter()).any(|it| it.ip == *ip));
         }
         if hosts.is_empty() {
@@ -118,7 +126,7 @@ impl NodeKeys {
 
     /// Deletes all keys, and returns a description. One key at a time: agents treat keys that disappear together as the
     /// end of a lease, and keep them.
-    pub async fn remove(self, store: &dyn Backend) -> Result<String> {
+    pub async fn remove(mut self, store: &dyn Backend) -> Result<String> {
         for key in &self.users {
             store.delete(key.clone()).await?;
         }
@@ -129,6 +137,16 @@ impl NodeKeys {
             let on_its_lease = Compare::CreateRevision(kv.key.clone(), kv.create_revision);
             store.txn(Txn::when([on_its_lease]).then([Op::put(kv.key.clone(), marked, kv.lease)])).await?;
             runtime::sleep(ANNOUNCED).await;
+        }
+        if let Some((key, value)) = &self.stand_in
+            && let Some(marked) = wire::node::mark_removed(value)
+        {
+            // The lease takes the key away also if this process dies, and leaves one that an agent has written meanwhile.
+            let lease = store.lease_grant(STAND_IN_TTL).await?.id;
+            let is_absent = Compare::Version(key.clone(), 0);
+            store.txn(Txn::when([is_absent]).then([Op::put(key.clone(), marked, Some(lease))])).await?;
+            runtime::sleep(ANNOUNCED).await;
+            self.leases.insert(lease);
         }
         for key in &self.own {
             // Makes a concurrent allocation of pod CIDRs fail and start again.

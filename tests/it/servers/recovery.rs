@@ -330,6 +330,7 @@ fn an_only_server_comes_back_on_another_machine() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
         .destructive_step("a host that has left", |hosts| a_host_that_has_left_stays_out(hosts))
+        .destructive_step("a host that is away", |hosts| a_host_that_is_away_stays_until_it_is_removed(hosts))
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .destructive_step("a copy from before servers", |hosts| {
             a_copy_from_before_there_were_servers_undoes_no_revocation(hosts)
@@ -359,6 +360,23 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     restore("true", "cilium/ causeway/")?;
     // A new machine cannot know that the range was given back.
     restore("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*", "cilium/ causeway/v1/alpha/nodes/")
+}
+
+/// Regression: the snapshot's node counted as back, so its newer pods were dropped. Without that node, its removal told nobody.
+fn a_host_that_is_away_stays_until_it_is_removed(hosts: &Hosts) -> Result<()> {
+    let (a1, a4) = (hosts.host("a1")?, hosts.host("a4")?);
+    a1.run("causeway kvstore snapshot save /mnt/store.snapshot")?;
+    a4.run(&add_pod("newer"))?;
+    says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.3"))?;
+    a4.run("systemctl stop causeway-agent")?;
+    a1.run("causeway recover --snapshot /mnt/store.snapshot --force")?;
+    says(a1, "causeway status --verbose || true", |status| {
+        status.contains("cilium/state/nodes/v1/alpha/ that it lacks")
+    })?;
+    says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.3"))?;
+    says(a1, "causeway kvstore get --recursive cilium/state/nodes/", |nodes| nodes.contains("/alpha/a1"))?;
+    a1.run("causeway node remove a4 --force")?;
+    says(a1, "causeway node list", |nodes| !nodes.contains("/a4"))
 }
 
 /// Regression: the snapshot had the revocation under a key that the copy lacks.

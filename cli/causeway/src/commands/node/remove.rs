@@ -6,7 +6,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use api::{ClusterHealth, paths};
+use api::{ClusterHealth, Node, paths};
 use cli_support::client::Socket;
 use cli_support::output::print;
 use kvstore::{Backend, KEY_LEASE_TTL, Range};
@@ -61,7 +61,12 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     let store = kvstore::Options::parse(&chosen)?.connect().await?;
     let at = || format!("use the store at {chosen} (--kvstore-opt chooses another)");
     let left = NodeKeys::find(&*store, &cluster, &name).await.with_context(at)?;
-    ensure!(!left.is_empty(), "the store has no keys of a node {cluster}/{name}: `causeway node list` shows all nodes");
+    // Agents keep the nodes that a restored store lacks.
+    let known: Vec<Node> = socket.get(paths::NODES).await.unwrap_or_default();
+    ensure!(
+        !left.is_empty() || known.iter().any(|node| node.name == format!("{cluster}/{name}")),
+        "the store has no keys of a node {cluster}/{name}: `causeway node list` shows all nodes"
+    );
     if !args.force {
         let answers = match &health {
             Some(health) => answers(socket, health, &format!("{cluster}/{name}")).await?,
