@@ -92,7 +92,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             let health: Healthz = args.view.socket.get(paths::HEALTHZ).await?;
             let degraded = health.cilium.state != State::Ok;
             match (args.brief, args.view.output.output) {
-                (true, _) if degraded => print(&brief(&health))?,
+                // Alarms may end by themselves; a fault of this server does not.
+                (true, _) if degraded && server_fault().is_none() => print(&brief(&health))?,
                 (true, _) => match ill_voters(&args).await {
                     Some(ill) => return print(&format!("degraded: {ill}\n")).map(|()| ExitCode::FAILURE),
                     None => print("OK\n")?,
