@@ -78,7 +78,10 @@ fn the_learner_takes_the_place_of_a_voter_that_leaves(hosts: &Hosts) -> Result<(
     a4.run("test ! -e /etc/causeway/pki/ca.key")?;
     a2.run(&format!("causeway join --server 192.168.50.31 {token}"))?;
     a2.run("systemctl stop causeway-store")?;
-    refuses(a1, "causeway leave", "nothing is changed: the store would have no majority")?;
+    // Regression: a pod's refusal advised --force, which then deleted the only current copy.
+    for command in ["causeway leave", "causeway leave --force"] {
+        refuses(a1, command, "nothing is changed: the store would have no majority")?;
+    }
     a1.run("systemctl is-active causeway-agent; causeway node list | grep /a1")?;
     a2.run("systemctl start causeway-store")?;
     says(a1, "causeway status || true", |status| status.contains("a2 (learner) is in sync"))?;

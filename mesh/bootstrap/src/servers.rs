@@ -24,7 +24,7 @@ use anyhow::{Context, Result, bail, ensure};
 use certificates::authority::{Authority, CertifiedKey};
 use certificates::{OF_NAMED_MEMBERS, Purpose};
 use etcd_client::{Client, GetOptions, MemberAddOptions, MemberListResponse};
-use kvstore::{Backend, EtcdConfig, MemberState};
+use kvstore::{Backend, EtcdConfig, MemberState, Progress};
 use model::NodeName;
 use netlink::Netlink;
 use serde::{Deserialize, Serialize};
@@ -43,8 +43,8 @@ pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub(crate) use recovery::note_move;
 pub use recovery::{
-    Answering, FormerData, KnownServer, ask_members, known_peer_urls, known_servers, original_server, rejoin,
-    set_data_aside, store_ids,
+    Answering, FormerData, KnownServer, ask_hosts, ask_members, known_peer_urls, known_servers, original_server,
+    rejoin, set_data_aside, store_ids,
 };
 pub(crate) use renewal::keep_renewing;
 pub use renewal::renew_early_certificates;
@@ -252,33 +252,51 @@ pub(crate) fn admits_servers(pki: &Path) -> bool {
     pki.join(MEMBERS_CA).with_extension("crt").exists()
 }
 
-/// Makes sure that the store can do without this server's member. If that is the only voter, a learner becomes one.
+/// What the store would be without this server's member.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum WithoutMember {
+    /// Enough voters are in sync.
+    GoesOn,
+    /// The learners must vote first: see [`promote_heirs`].
+    NeedsLearners,
+    /// It works, but would have no majority. The text has the states of the other members.
+    Stops(String),
+    /// It has no majority now.
+    StaysDown(String),
+}
+
+/// Changes nothing.
 ///
 /// # Errors
 ///
-/// When the other voters would have no majority. Nothing is changed then.
-pub async fn prepare_removal(layout: &Layout) -> Result<()> {
+/// When the store does not tell its members.
+pub async fn without_own_member(layout: &Layout) -> Result<WithoutMember> {
     let (list, own) = (members(layout).await?, OwnMember::read(layout)?);
-    let Some(own) = list.members().iter().find(|member| own.is(member)) else { return Ok(()) };
-    let root = root_config(layout)?;
-    let states = kvstore::member_states(&root, ASKING).await;
+    let Some(own) = list.members().iter().find(|member| own.is(member)) else { return Ok(WithoutMember::GoesOn) };
+    let states = kvstore::member_states(&root_config(layout)?, ASKING).await;
     let others: Vec<_> = states.iter().filter(|member| member.name != own.name()).collect();
     let (learners, voters): (Vec<&MemberState>, Vec<_>) = others.iter().partition(|member| member.is_learner);
     let is_only_voter = voters.is_empty();
     let heirs = if is_only_voter { learners } else { voters };
-    let said: Vec<String> = others.iter().map(ToString::to_string).collect();
-    ensure!(
-        heirs.iter().filter(|member| member.is_in_sync()).count() > heirs.len() / 2,
-        "the store would have no majority without this host's member ({})",
-        said.join(", ")
-    );
-    if is_only_voter {
-        let reach =
-            |learner: &etcd_client::Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
-        let promoting =
-            async { promote_learners(&mut kvstore::etcd_client(&root).await?, Promotion::All, reach).await };
-        tokio::time::timeout(STORE_TIMEOUT, promoting).await.context("the store does not answer")??;
+    if heirs.iter().filter(|member| member.is_in_sync()).count() > heirs.len() / 2 {
+        return Ok(if is_only_voter { WithoutMember::NeedsLearners } else { WithoutMember::GoesOn });
     }
+    let said = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let has_leader = |member: &MemberState| matches!(member.progress, Progress::Behind(_));
+    Ok(if states.iter().any(has_leader) { WithoutMember::Stops(said) } else { WithoutMember::StaysDown(said) })
+}
+
+/// Lets all learners vote, so that the only voter can go.
+///
+/// # Errors
+///
+/// When the store refuses, or does not answer.
+pub async fn promote_heirs(layout: &Layout) -> Result<()> {
+    let root = root_config(layout)?;
+    let reach =
+        |learner: &etcd_client::Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
+    let promoting = async { promote_learners(&mut kvstore::etcd_client(&root).await?, Promotion::All, reach).await };
+    tokio::time::timeout(STORE_TIMEOUT, promoting).await.context("the store does not answer")??;
     Ok(())
 }
 

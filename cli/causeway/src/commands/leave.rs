@@ -8,7 +8,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bootstrap::{Layout, Membership, files};
+use bootstrap::{Layout, Membership, WithoutMember, files};
 use cli_support::output::print;
 use kvstore::{Backend, Range};
 use model::NodeName;
@@ -27,13 +27,16 @@ const DIRECTORIES: [(&str, &str); 2] = [("state-dir", "/var/run/causeway"), ("li
 /// How long the store has to answer the first request.
 const STORE_TIMEOUT: Duration = Duration::from_secs(10);
 
+const LAST_COPY: &str =
+    "this server's member may be the last with the store's data, which leaving deletes: bring the store back first";
+
 /// Take this host out of its cluster, so that it can join another one
 ///
 /// Stops the host's processes, removes its node from the store, and deletes its certificates, its state and the network of
 /// its pods. Manifests, and the options in agent.yaml and operator.yaml, stay.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Leave although the host has pods, or is its only server: that ends the cluster and deletes its store
+    /// Leave although that loses pods, writes or the whole cluster; without it, the command lists what would be lost
     #[arg(long, short)]
     force: bool,
 }
@@ -58,16 +61,36 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
         return Ok(ExitCode::SUCCESS);
     };
     ensure!(nix::unistd::geteuid().is_root(), "only root can take this host out of cluster {}", member.own.name);
-    let part = Part::of(&layout, &member, args.force).await?;
-    if !args.force {
-        check_nothing_is_lost(&layout, &member, part)?;
-    }
+    let (part, doubt) = Part::of(&layout, &member).await?;
     let has_other_servers = matches!(part, Part::Member { .. });
+    let mut losses = Vec::from_iter(doubt);
+    let mut needs_learners = false;
+    if has_other_servers {
+        match bootstrap::without_own_member(&layout).await {
+            Ok(WithoutMember::GoesOn) => {}
+            Ok(WithoutMember::NeedsLearners) => needs_learners = true,
+            // A store that works can remove the others, so no force is needed.
+            Ok(WithoutMember::Stops(others)) => bail!(
+                "nothing is changed: the store would have no majority without this host's member ({others}). Bring the other \
+                 servers back, or first run `causeway kvstore member remove NAME` for those that are lost"
+            ),
+            Ok(WithoutMember::StaysDown(others)) => losses.push(format!("{LAST_COPY} ({others})")),
+            Err(error) => losses.push(format!("{LAST_COPY} ({error:#})")),
+        }
+    }
+    losses.extend(other_losses(&layout, &member, part)?);
+    ensure!(
+        args.force || losses.is_empty(),
+        "nothing is changed: {}. To leave all the same, repeat with --force",
+        losses.join(". Also, ")
+    );
+    if needs_learners {
+        bootstrap::promote_heirs(&layout)
+            .await
+            .context("nothing is changed: the other server cannot take the store over")?;
+    }
     let store_goes_on = has_other_servers || layout.has_own_etcd();
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
-    if has_other_servers && let Err(error) = bootstrap::prepare_removal(&layout).await {
-        ensure!(args.force, "nothing is changed: {error:#}; bring the other servers back, or repeat with --force");
-    }
     let store_data = super::downgrade::data_dir(&layout).ok().filter(|chosen| *chosen != layout.store_data);
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
     tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
@@ -119,32 +142,35 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-fn check_nothing_is_lost(layout: &Layout, member: &Membership, part: Part) -> Result<()> {
+/// `--force` agrees to all losses at once, so the refusal names them all.
+fn other_losses(layout: &Layout, member: &Membership, part: Part) -> Result<Vec<String>> {
     let cluster = &member.own.name;
-    ensure!(
-        part != Part::ServerOnOwnEtcd,
-        "this is a server of cluster {cluster}: if it is the last one, its authority and its operator go with it; repeat with \
-         --force to confirm"
-    );
-    ensure!(
-        !super::downgrade::data_dir(layout).is_ok_and(|data| kvstore_server::has_writes_that_others_lack(&data)),
-        "nothing is changed: this server has acknowledged writes that the other members have forgotten. Keep them by `causeway \
-         recover --force`, or repeat with --force to delete them"
-    );
-    ensure!(
-        part != Part::OnlyMember,
-        "this is the first host of cluster {cluster}: leaving deletes its store and its authority, and ends the cluster for all \
-         its hosts; repeat with --force to confirm"
-    );
+    let mut losses = Vec::new();
+    if super::downgrade::data_dir(layout).is_ok_and(|data| kvstore_server::has_writes_that_others_lack(&data)) {
+        losses.push(
+            "this server has acknowledged writes that the other members have forgotten, which `causeway recover --force` would keep"
+                .to_owned(),
+        );
+    }
+    match part {
+        Part::ServerOnOwnEtcd => losses.push(format!(
+            "this is a server of cluster {cluster}: if it is the last one, its authority and its operator go with it"
+        )),
+        Part::OnlyMember => losses.push(format!(
+            "this is the first host of cluster {cluster}: leaving deletes its store and its authority, and ends the cluster for all \
+             its hosts"
+        )),
+        Part::Client | Part::Member { .. } => {}
+    }
     // The kernel knows them also while the agent is down.
     let links = Netlink::open()?.links()?;
     let pods = links.iter().filter(|link| link.name.starts_with("lxc") && link.name != "lxc_health").count();
-    ensure!(
-        pods == 0,
-        "pods of this host would lose their network ({pods} in all): delete those of `causeway endpoint list`, or repeat \
-         with --force"
-    );
-    Ok(())
+    if pods > 0 {
+        losses.push(format!(
+            "pods of this host would lose their network ({pods} in all), unless you delete those of `causeway endpoint list`"
+        ));
+    }
+    Ok(losses)
 }
 
 /// Deletes the node's keys, unless they are those of another machine: this one may be its clone.
@@ -176,31 +202,27 @@ fn remove_state(options: &BTreeMap<String, String>) -> Result<()> {
 // === impl Part ===
 
 impl Part {
-    /// Fails where only `force` may go on.
-    async fn of(layout: &Layout, member: &Membership, force: bool) -> Result<Self> {
+    /// With what the user must agree to.
+    async fn of(layout: &Layout, member: &Membership) -> Result<(Self, Option<String>)> {
         if layout.has_own_etcd() {
-            return Ok(if member.is_first { Self::ServerOnOwnEtcd } else { Self::Client });
+            return Ok((if member.is_first { Self::ServerOnOwnEtcd } else { Self::Client }, None));
         }
         let has_store = layout.store().exists() || layout.store_data.exists();
         if has_store && let Some(original) = bootstrap::original_server(layout).await? {
-            ensure!(
-                force,
-                "this host has the files of the server at {original}, which runs: repeat with --force to delete them here. The \
-                 server stays as it is"
+            let doubt = format!(
+                "this host has the files of the server at {original}, which runs; leaving deletes them here, and the server stays as \
+                 it is"
             );
-            return Ok(Self::Client);
+            return Ok((Self::Client, Some(doubt)));
         }
         let alone = if has_store && member.is_first { Self::OnlyMember } else { Self::Client };
         if !bootstrap::may_have_other_servers(layout) {
-            return Ok(alone);
+            return Ok((alone, None));
         }
-        match bootstrap::count_members(layout).await {
-            Ok(count) if count.others > 0 => Ok(Self::Member { others: count.others }),
-            Err(error) if has_store && !force => Err(error).context(
-                "nothing is changed: this server's member may be the last with the store's data. Bring the store back, or repeat \
-                 with --force",
-            ),
-            Ok(_) | Err(_) => Ok(alone),
-        }
+        Ok(match bootstrap::count_members(layout).await {
+            Ok(count) if count.others > 0 => (Self::Member { others: count.others }, None),
+            Err(error) if has_store => (alone, Some(format!("{LAST_COPY} ({error:#})"))),
+            Ok(_) | Err(_) => (alone, None),
+        })
     }
 }

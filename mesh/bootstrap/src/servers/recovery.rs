@@ -30,6 +30,8 @@ const STORE_PEERS: &str = "store-peers";
 /// The same for the last members that were removed or have moved, whose machines may return from a copy.
 const REMOVED_PEERS: &str = "removed-peers";
 const MAX_REMOVED_PEERS: usize = 16;
+/// Each takes a file descriptor.
+const ASKED_AT_ONCE: usize = 500;
 const INITIAL_CLUSTER: &str = "initial-cluster:";
 
 /// A member that answers.
@@ -101,11 +103,31 @@ pub fn known_servers(layout: &Layout) -> Result<Vec<KnownServer>> {
 ///
 /// When this host's files cannot be read.
 pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
+    ask(layout, known_hosts(layout)?).await
+}
+
+/// Asks hosts that may have become servers since this one's files were written.
+///
+/// # Errors
+///
+/// When this host's files cannot be read.
+pub async fn ask_hosts(layout: &Layout, addresses: &[IpAddr]) -> Result<Vec<Answering>> {
+    let known = known_hosts(layout)?;
+    let hosts = addresses.iter().filter(|address| address.is_ipv4()).map(ToString::to_string);
+    let unknown: Vec<String> = hosts.filter(|host| !known.contains(host)).collect();
+    let mut answers = Vec::new();
+    for some in unknown.chunks(ASKED_AT_ONCE) {
+        answers.extend(ask(layout, some.iter().cloned().collect()).await?);
+    }
+    Ok(answers)
+}
+
+async fn ask(layout: &Layout, hosts: BTreeSet<String>) -> Result<Vec<Answering>> {
     let root = admin_config(layout)?;
     let own_member = OwnMember::read(layout)?;
     let own = own_addresses()?;
     let mut asking = JoinSet::new();
-    for host in known_hosts(layout)? {
+    for host in hosts {
         let (config, is_own) =
             (only_at(&root, &host), host == "localhost" || host.parse().is_ok_and(|ip| own.contains(&ip)));
         let own_member = own_member.clone();
