@@ -18,7 +18,7 @@ use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
 use self::departed::released_ranges;
-use self::objections::{Position, losses, may_change_soon, objection, would_go_on};
+use self::objections::{Position, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, live_state};
 use super::host::{self, Host};
@@ -182,6 +182,10 @@ impl Recovery {
             Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
         let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
+        let found = match &source {
+            Source::Snapshot(file) if found.is_none() && !force => unknown_server(layout, &cluster, file).await?,
+            _ => found,
+        };
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
@@ -308,6 +312,15 @@ impl Recovery {
         std::fs::File::open(&self.data)?.sync_all()?;
         files::remove(&restored)
     }
+}
+
+/// This server's files may be older than the snapshot, whose hosts may have become servers since.
+async fn unknown_server(layout: &Layout, cluster: &ClusterName, file: &Path) -> Result<Option<String>> {
+    let hosts = snapshot::keys(file, &wire::own::nodes_prefix(cluster))?.by_name;
+    let registrations = hosts.values().filter_map(|value| wire::own::decode_registration(value));
+    let addresses: Vec<_> = registrations.flat_map(|registration| registration.addresses).collect();
+    let members = bootstrap::ask_hosts(layout, &addresses).await?;
+    Ok(members.iter().find(|member| !member.is_own && member.has_leader).map(works_elsewhere))
 }
 
 /// A server whose files name no others cannot ask them, but they have called it.

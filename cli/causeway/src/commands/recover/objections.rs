@@ -40,11 +40,7 @@ pub(super) fn objection(survey: &Survey, own: Option<Position>) -> Option<String
     let members = &survey.members;
     let others = || members.iter().filter(|member| !member.is_own);
     if let Some(working) = others().find(|member| member.has_leader) {
-        return Some(format!(
-            "the store works, since the member at {} has a leader. To bring only this server back, run `causeway join {0} TOKEN \
-             --server`",
-            working.host
-        ));
+        return Some(works_elsewhere(working));
     }
     if members.iter().any(|member| member.has_leader && member.voters > 1) {
         return Some(
@@ -62,6 +58,13 @@ pub(super) fn objection(survey: &Survey, own: Option<Position>) -> Option<String
         "the member at {} has revision {}, and later writes than this one with revision {}: run the command there",
         furthest.host, furthest.revision, own.revision
     ))
+}
+
+pub(super) fn works_elsewhere(working: &Answering) -> String {
+    format!(
+        "the store works, since the member at {} has a leader. To bring only this server back, run `causeway join {0} TOKEN --server`",
+        working.host
+    )
 }
 
 /// `stored` is what this server's disk has, if its member does not run.
