@@ -70,7 +70,7 @@ pub(crate) use audit::Audit;
 pub(crate) use auth::{Auth, Caller, Proof};
 pub(crate) use encode::varint;
 pub(crate) use failure::Failure;
-pub(crate) use halt::{HAS_OWN_WRITES, Halt};
+pub(crate) use halt::Halt;
 pub(crate) use leases::MIN_TTL_SECS;
 pub(crate) use options::Options;
 pub(crate) use request::{LeaseCall, Read, Request, StreamRequest};

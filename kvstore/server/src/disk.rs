@@ -24,7 +24,7 @@ mod wal;
 mod tests;
 
 pub(crate) use checkpoint::{Checkpoint, CheckpointWriter};
-pub(crate) use data_dir::{DataDir, Existing, RETIRED, Recovered};
+pub(crate) use data_dir::{DataDir, Existing, HAS_OWN_WRITES, RETIRED, Recovered};
 pub(crate) use error::DiskError;
 #[cfg(test)]
 pub(crate) use files::Mode;

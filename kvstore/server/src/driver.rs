@@ -148,6 +148,9 @@ impl Driver {
     fn run_once(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<bool, Stopped> {
         let disk = |error: DiskError| Stopped::Disk(Box::new(error));
         if let Some(halt) = locked.core.stopped() {
+            if matches!(halt, crate::core::Halt::OtherHistory { .. }) {
+                self.checkpoints.dir().note_own_writes().map_err(disk)?;
+            }
             if halt.is_final() {
                 self.checkpoints.dir().retire(&halt.to_string()).map_err(disk)?;
             }

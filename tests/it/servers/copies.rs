@@ -117,6 +117,8 @@ pub(super) fn the_last_copy_of_a_write_is_given_up_only_by_force(hosts: &Hosts) 
     wait_until("the others take a write", WITHIN, || a3.run("causeway kvstore set --key later --value 1"))?;
     a1.run("systemctl start causeway-store || true")?;
     says(a1, "causeway status --brief || true", |brief| brief.contains("writes that the others have forgotten"))?;
+    // Regression: a full disk leaves the reason empty, which turned the guard off.
+    a1.run(": >/var/lib/causeway-store/retired")?;
     for command in [&join, "causeway leave"] {
         refuses(a1, command, "nothing is changed: this server has acknowledged writes")?;
     }

@@ -5,9 +5,6 @@ use super::{
     message::Progress,
 };
 
-/// How the reason of [`Halt::OtherHistory`] begins. Commands tell it by that in the file of a retired member.
-pub(crate) const HAS_OWN_WRITES: &str = "this member has writes that its leader";
-
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub(crate) enum Halt {
     #[error("entry {0} is committed, but missing in the log")]
@@ -41,7 +38,7 @@ pub(crate) enum Halt {
     )]
     OnlyVoterForgot { member: u64, witness: u64 },
     #[error(
-        "{HAS_OWN_WRITES} {leader:x} lacks: a majority of the members was started with older or empty \
+        "this member has writes that its leader {leader:x} lacks: a majority of the members was started with older or empty \
          disks, and has gone on without them. To keep those writes, stop all others and start this one with \
          --force-new-cluster. To give them up, remove member {member:x} from the cluster, add it as a new one, and empty \
          its data directory"

@@ -20,6 +20,9 @@ use super::{Checkpoint, DiskError, Identity, Replay, Wal, WalOptions};
 const ETCD_DIRECTORY: &str = "member";
 pub(crate) const RETIRED: &str = "retired";
 
+/// Beside that file, if the member has writes that the others have forgotten. It is empty, so a full disk takes it.
+pub(crate) const HAS_OWN_WRITES: &str = "has-own-writes";
+
 /// A data directory that this process has locked.
 #[derive(Debug)]
 pub(crate) struct DataDir {
@@ -149,10 +152,22 @@ impl DataDir {
         written.and_then(|()| self.files.sync_dir(&self.path)).map_err(DiskError::io("write", &path))
     }
 
+    /// Comes before [`retire`](Self::retire), so that no crash leaves that alone.
+    pub(crate) fn note_own_writes(&self) -> Result<(), DiskError> {
+        let path = self.path.join(HAS_OWN_WRITES);
+        match self.files.open(&path, Mode::CreateNew) {
+            Err(error) if error.kind() != io::ErrorKind::AlreadyExists => Err(DiskError::io("create", &path)(error)),
+            _ => self.files.sync_dir(&self.path).map_err(DiskError::io("write", &path)),
+        }
+    }
+
     /// The reason that was given to [`retire`](Self::retire).
     pub(crate) fn retirement(&self) -> Result<Option<String>, DiskError> {
         let (path, mut reason) = (self.path.join(RETIRED), [0; 1024]);
         match self.files.open(&path, Mode::Read).and_then(|file| file.read_at(&mut reason, 0)) {
+            Ok(0) => {
+                Ok(Some(format!("{}: this member has stopped for good, and had no room to note why", path.display())))
+            }
             Ok(read) => Ok(Some(format!("{}: {}", path.display(), String::from_utf8_lossy(&reason[..read])))),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(DiskError::io("read", &path)(error)),
@@ -160,11 +175,13 @@ impl DataDir {
     }
 
     pub(crate) fn end_retirement(&self) -> Result<(), DiskError> {
-        let path = self.path.join(RETIRED);
-        match self.files.remove(&path) {
-            Err(error) if error.kind() != io::ErrorKind::NotFound => Err(DiskError::io("remove", &path)(error)),
-            _ => Ok(()),
-        }
+        [RETIRED, HAS_OWN_WRITES].into_iter().try_for_each(|name| {
+            let path = self.path.join(name);
+            match self.files.remove(&path) {
+                Err(error) if error.kind() != io::ErrorKind::NotFound => Err(DiskError::io("remove", &path)(error)),
+                _ => Ok(()),
+            }
+        })
     }
 
     /// Creates the log of a new member.

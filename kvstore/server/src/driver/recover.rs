@@ -7,7 +7,7 @@ use raft::eraftpb::{Entry, HardState};
 use super::Checkpoints;
 use crate::{
     core::{
-        Core, HAS_OWN_WRITES, Limits, Options, apply_alone,
+        Core, Limits, Options, apply_alone,
         checkpoint::{self, CheckpointError, Checkpointer},
         members::Members,
         raft_log::{LogEnd, RaftLog},
@@ -223,7 +223,7 @@ pub fn is_retired(data_dir: &Path) -> bool {
 
 /// Whether its member has stopped with acknowledged writes that the others have forgotten. Nobody has agreed to lose those.
 pub fn has_writes_that_others_lack(data_dir: &Path) -> bool {
-    std::fs::read_to_string(data_dir.join(disk::RETIRED)).is_ok_and(|reason| reason.starts_with(HAS_OWN_WRITES))
+    is_retired(data_dir) && data_dir.join(disk::HAS_OWN_WRITES).exists()
 }
 
 /// Writes a checkpoint at once. `identity` is that of the log.

@@ -268,7 +268,7 @@ pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> R
 pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
     let aside = data.join(format!("{ASIDE}{}", runtime::wall().duration_since(std::time::UNIX_EPOCH)?.as_millis()));
     // Without the log first, no store starts on what is left.
-    for name in ["wal", "checkpoints", "retired", "cluster-token", "former-members", "forced"]
+    for name in ["wal", "checkpoints", "retired", "has-own-writes", "cluster-token", "former-members", "forced"]
         .into_iter()
         .filter(|name| data.join(name).exists())
     {
