@@ -5,7 +5,8 @@
 //! writer, in one and the same store.
 //!
 //! A restored store lacks the ranges that were given out after its snapshot, and their nodes may be slow to find it. Those are the
-//! next ones in order, so it gives out others.
+//! next ones in order, so it gives out others. It also has the ranges of nodes that have left since. So a node that uses a range
+//! gets it, unless the node that has it on record is there too.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -43,6 +44,10 @@ impl RangeState {
     pub fn has_range_of(&self, pool: &ClusterPool) -> bool {
         let assigned = self.assigned.values().flatten().map(|range| range.cidr);
         assigned.chain(self.published.values().flatten().copied()).any(|cidr| pool.covers(cidr))
+    }
+
+    fn is_there(&self, node: &NodeName) -> bool {
+        self.requests.contains_key(node) || self.published.contains_key(node)
     }
 }
 
@@ -109,7 +114,15 @@ impl RangeAllocator {
         let mut taken: Vec<Prefix> = assigned.chain(seen.published.values().flatten().copied()).collect();
         taken.extend(&seen.reserved);
         for (node, demand) in &seen.requests {
-            let held = seen.assigned.get(node).cloned().unwrap_or_else(|| self.published(node, seen));
+            let unrecorded = self.unrecorded(node, seen);
+            for former in holders(&unrecorded, seen) {
+                let reclaim = RangeDecision::Reclaim(former.clone());
+                if !decisions.contains(&reclaim) {
+                    decisions.push(reclaim);
+                }
+            }
+            let held: Vec<PodRange> =
+                seen.assigned.get(node).into_iter().flatten().cloned().chain(unrecorded).collect();
             let mut ranges = held.clone();
             for (pool, wanted) in demand {
                 let before = (ranges.len(), taken.len());
@@ -157,34 +170,30 @@ impl RangeAllocator {
         true
     }
 
-    /// What the node says it has, when nobody else has it: it has pods there, and what was written down was lost with the
-    /// store.
-    fn published(&self, node: &NodeName, seen: &RangeState) -> Vec<PodRange> {
-        let own = seen.published.get(node).map_or(&[][..], |ranges| ranges);
-        let others = |range: &Prefix| {
-            let published = seen
-                .published
-                .iter()
-                .filter(|(other, _)| *other != node)
-                .flat_map(|(_, ranges)| ranges.iter().copied());
-            let assigned = seen.assigned.iter().filter(|(other, _)| *other != node);
-            let assigned = assigned.flat_map(|(_, ranges)| ranges.iter().map(|range| range.cidr));
-            published.chain(assigned).any(|theirs| overlap(theirs, *range))
+    /// The ranges that a node says it has, that are not on its record, and that no other node which is there has. It has pods in
+    /// them, and the record was lost with the store.
+    fn unrecorded(&self, node: &NodeName, seen: &RangeState) -> Vec<PodRange> {
+        let recorded = seen.assigned.get(node).map_or(&[][..], |ranges| ranges);
+        let is_recorded = |range: Prefix| recorded.iter().any(|own| overlap(own.cidr, range));
+        let is_of_another = |range: Prefix| {
+            let published = seen.published.iter().filter(|(other, _)| *other != node).flat_map(|(_, ranges)| ranges);
+            let assigned = seen.assigned.iter().filter(|(other, _)| seen.is_there(other));
+            let assigned = assigned.flat_map(|(_, ranges)| ranges.iter().map(|range| &range.cidr));
+            published.chain(assigned).any(|theirs| overlap(*theirs, range))
         };
-        if own.iter().any(others) {
-            return Vec::new();
-        }
+        let own = seen.published.get(node).into_iter().flatten().copied();
         let pool_of = |cidr: Prefix| {
             let named = self.pools.iter().find(|(_, pools)| pools.iter().any(|pool| pool.covers(cidr)));
             named.map_or_else(|| DEFAULT_POOL.into(), |(name, _)| Arc::clone(name))
         };
-        own.iter().map(|cidr| PodRange { pool: pool_of(*cidr), cidr: *cidr }).collect()
+        let free = own.filter(|range| !is_recorded(*range) && !is_of_another(*range));
+        free.map(|cidr| PodRange { pool: pool_of(cidr), cidr }).collect()
     }
 
     fn reclaim(&mut self, now: Instant, seen: &RangeState) -> Vec<RangeDecision> {
         let is_silent = |node: &NodeName, ranges: &[PodRange]| {
             let used = || seen.addresses.iter().any(|address| ranges.iter().any(|range| overlap(range.cidr, *address)));
-            !seen.requests.contains_key(node) && !seen.published.contains_key(node) && !used()
+            !seen.is_there(node) && !used()
         };
         let silent: BTreeSet<&NodeName> =
             seen.assigned.iter().filter(|(node, ranges)| is_silent(node, ranges)).map(|(node, _)| node).collect();
@@ -198,6 +207,15 @@ impl RangeAllocator {
         }
         decisions
     }
+}
+
+/// The nodes that have one of these ranges on record.
+fn holders<'a>(ranges: &[PodRange], seen: &'a RangeState) -> Vec<&'a NodeName> {
+    if ranges.is_empty() {
+        return Vec::new();
+    }
+    let is_among = |theirs: &PodRange| ranges.iter().any(|range| overlap(range.cidr, theirs.cidr));
+    seen.assigned.iter().filter(|(_, theirs)| theirs.iter().any(is_among)).map(|(node, _)| node).collect()
 }
 
 #[cfg(test)]
@@ -329,6 +347,20 @@ mod tests {
         bench.seen.published.insert(name("twin"), vec!["10.0.0.0/24".parse().unwrap()]);
         bench.ask("twin");
         assert_eq!(bench.turn(), "twin lacks default");
+    }
+
+    /// Regression: the node that had left got the range back when it joined again, and the other's pods were disconnected.
+    #[test]
+    fn a_node_that_uses_a_range_takes_it_from_the_record_of_one_that_is_not_there() {
+        let mut bench = Bench::new();
+        bench.ask("left");
+        bench.turn();
+        bench.seen.published.insert(name("later"), vec!["10.0.0.0/24".parse().unwrap(), "fd00::/112".parse().unwrap()]);
+        bench.ask("later");
+        assert_eq!(bench.turn(), "later: 10.0.1.0/24 fd00::1:0/112", "the other one is there");
+        bench.seen.requests.remove(&name("left"));
+        assert_eq!(bench.turn(), "left lost, later: 10.0.1.0/24 fd00::1:0/112 10.0.0.0/24 fd00::/112");
+        assert_eq!(bench.turn(), "");
     }
 
     #[test]
