@@ -108,15 +108,7 @@ async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, 
     } else {
         FormerData::Dispensable
     };
-    let has_rejoined = bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, former)).await?;
-    if has_rejoined {
-        eprintln!(
-            "this server becomes a new member of the store; writes that only its former one had are lost, and that one's files are in \
-             {}/before-*",
-            data.display()
-        );
-    }
-    Ok(has_rejoined)
+    bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, former)).await
 }
 
 async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {

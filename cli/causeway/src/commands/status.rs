@@ -100,7 +100,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
                 },
                 (false, Form::Table) => {
                     let nodes = nodes(&args).await?;
-                    let members = if health.kvstore.state == State::Failure { None } else { members(&args).await };
+                    let members = members(&args, health.kvstore.state != State::Failure).await;
                     print(&(members.unwrap_or_default() + &text(&health, args.verbose, &nodes)))?;
                 }
                 (false, _) => args.view.output.value(&health)?,
@@ -185,8 +185,9 @@ fn retired_member(layout: &bootstrap::Layout) -> Option<&'static str> {
 }
 
 /// A line for a store with several members.
-async fn members(args: &Args) -> Option<String> {
-    let (members, own_fault) = (member_states(args, MEMBERS_WITHIN).await?, server_fault());
+async fn members(args: &Args, is_store_up: bool) -> Option<String> {
+    let members = if is_store_up { member_states(args, MEMBERS_WITHIN).await } else { None };
+    let (members, own_fault) = (members.unwrap_or_default(), server_fault());
     let msg = own_fault.iter().cloned().chain(members.iter().map(ToString::to_string));
     let msg = msg.collect::<Vec<_>>().join(", ");
     let is_well = own_fault.is_none() && members.iter().all(kvstore::MemberState::is_well);

@@ -345,6 +345,11 @@ pub async fn rejoin(
             namesake.peer_urls().join(", ")
         );
     }
+    eprintln!(
+        "this server becomes a new member of the store; writes that only its former one has will be lost, and that one's files go to \
+         {}/before-*",
+        data.display()
+    );
     // One without a name is the learner that an earlier attempt has added.
     let is_own = |member: &&Member| own.is(member) && !member.name().is_empty();
     for id in list.members().iter().filter(is_own).map(Member::id) {

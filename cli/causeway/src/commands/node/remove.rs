@@ -65,7 +65,7 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     let known: Vec<Node> = socket.get(paths::NODES).await.unwrap_or_default();
     ensure!(
         !left.is_empty() || known.iter().any(|node| node.name == format!("{cluster}/{name}")),
-        "the store has no keys of a node {cluster}/{name}: `causeway node list` shows all nodes"
+        "the store has no keys of a node {cluster}/{name}: run the command on a host whose `causeway node list` shows it"
     );
     if !args.force {
         let answers = match &health {
