@@ -67,10 +67,14 @@ pub(super) fn a_restore_on_an_early_image_stops_the_others(hosts: &Hosts) -> Res
 pub(super) fn a_recovery_with_an_early_copy_stops_the_later_servers(hosts: &Hosts) -> Result<()> {
     let servers = [hosts.host("a1")?, hosts.host("a2")?, hosts.host("a3")?];
     servers[0].run("causeway kvstore snapshot save /mnt/store.snapshot")?;
-    servers.iter().try_for_each(|host| host.lose())?;
-    hosts.host("b1")?.run(
-        "tar -C / -xf /mnt/early-etc.tar; causeway recover --snapshot /mnt/store.snapshot --address 192.168.50.35",
-    )?;
+    let (b1, recover) = (hosts.host("b1")?, "causeway recover --snapshot /mnt/store.snapshot --address 192.168.50.35");
+    servers[0].lose()?;
+    wait_until("the others take a write", WITHIN, || servers[1].run("causeway kvstore set --key later --value 1"))?;
+    b1.run("tar -C / -xf /mnt/early-etc.tar")?;
+    // Regression: it did not know whom to ask, and stopped a majority that worked.
+    refuses(b1, recover, "nothing is changed: the store works")?;
+    servers[1..].iter().try_for_each(|host| host.lose())?;
+    b1.run(recover)?;
     for host in servers {
         host.run("ip link set eth0 up; systemctl start causeway-store || true")?;
     }

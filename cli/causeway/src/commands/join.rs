@@ -108,7 +108,14 @@ async fn rejoin(args: &Args, layout: &Layout, kit: &ServerKit, node: &NodeName, 
     } else {
         FormerData::Dispensable
     };
-    bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, former)).await
+    let announce = || {
+        eprintln!(
+            "this server becomes a new member of the store; writes that only its former one has will be lost, and that one's files \
+             go to {}/before-*",
+            data.display()
+        );
+    };
+    bootstrap::rejoin(layout, (&args.first_host, kit), (node, address), (&data, former), announce).await
 }
 
 async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {

@@ -279,7 +279,8 @@ pub fn set_data_aside(data: &Path) -> Result<Option<PathBuf>> {
 }
 
 /// Makes a server a new member of the store on `server`, unless it is one. `data` is its data directory, and `former` says what
-/// that has. Returns whether it has; its store is stopped then. A run that was cut short can be repeated.
+/// that has. Returns whether it has; its store is stopped then. `announce` is called once all checks have passed, before the first
+/// change. A run that was cut short can be repeated.
 ///
 /// # Errors
 ///
@@ -289,6 +290,7 @@ pub async fn rejoin(
     (server, kit): (&Address, &ServerKit),
     (node, address): (&NodeName, Ipv4Addr),
     (data, former): (&Path, FormerData),
+    announce: impl FnOnce(),
 ) -> Result<bool> {
     let (root, url) = (only_at(&root_config(layout)?, &server.host), peer_url(address));
     let silent = || format!("nothing is changed: the store at {} does not answer", server.host);
@@ -345,11 +347,7 @@ pub async fn rejoin(
             namesake.peer_urls().join(", ")
         );
     }
-    eprintln!(
-        "this server becomes a new member of the store; writes that only its former one has will be lost, and that one's files go to \
-         {}/before-*",
-        data.display()
-    );
+    announce();
     // One without a name is the learner that an earlier attempt has added.
     let is_own = |member: &&Member| own.is(member) && !member.name().is_empty();
     for id in list.members().iter().filter(is_own).map(Member::id) {
