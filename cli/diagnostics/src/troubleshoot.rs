@@ -20,6 +20,9 @@ pub use self::report::Report;
 /// The part of a report that is about the members of the store.
 pub(crate) const MEMBERS: &str = "Members";
 
+/// In the text of a step at which a member answers, but has no majority.
+pub(crate) const NO_LEADER: &str = "no leader";
+
 /// Fails if any step fails
 #[derive(clap::Args)]
 pub struct Args {

@@ -89,7 +89,7 @@ impl Platform {
                  CORRUPT replace that member; member 0 means that too few run to tell which"
                     .to_owned()
             }
-            Self::Host if problem.ends_with("has no leader") => {
+            Self::Host if problem.contains(crate::troubleshoot::NO_LEADER) => {
                 "causeway recover --dry-run    # on that server, if the others are lost for good; or else start them, let them \
                  reach its peer port, and see that its disk does not hang"
                     .to_owned()

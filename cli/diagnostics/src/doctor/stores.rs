@@ -7,7 +7,7 @@ use api::{Finding, LATE_SECS, Layer, RemoteCluster};
 
 use super::fixes::Platform;
 use super::{error, warning};
-use crate::troubleshoot::{MEMBERS, Report};
+use crate::troubleshoot::{MEMBERS, NO_LEADER, Report};
 
 /// The beginning of the status of a cluster whose ID or size of mesh does not fit ours.
 const REFUSED: &str = "cluster configuration refused";
@@ -19,7 +19,8 @@ pub(super) fn own(cluster: &str, report: &Report, heartbeat_age: Option<f64>, pl
         Some((Layer::Staleness, format!("the operator has written no heartbeat for more than {LATE_SECS} s")))
     };
     let mut found = findings(cluster, report.cause().or_else(late), Some(report), |layer| platform.own_store(layer));
-    for finding in found.iter_mut().filter(|finding| finding.message.starts_with(MEMBERS)) {
+    let is_of_members = |message: &str| message.starts_with(MEMBERS) || message.contains(NO_LEADER);
+    for finding in found.iter_mut().filter(|finding| is_of_members(&finding.message)) {
         finding.fix = platform.store_member(&finding.message);
     }
     found

@@ -4,6 +4,8 @@ use api::Layer;
 use cli_support::output::{Tone, paint, visible};
 use serde::{Deserialize, Serialize};
 
+use super::NO_LEADER;
+
 /// What was found at one store.
 #[derive(Serialize, Deserialize)]
 pub struct Report {
@@ -77,7 +79,8 @@ impl Report {
         let failed = || self.steps.iter().filter(|step| step.mark == Mark::Bad);
         // A store that answers is reached, whatever is wrong with another of its addresses.
         let answer = failed().next_back().filter(|step| step.layer > Layer::Store);
-        answer.or(failed().next()).map(Step::summary)
+        let lacks_majority = || failed().find(|step| step.text.contains(NO_LEADER));
+        answer.or_else(lacks_majority).or(failed().next()).map(Step::summary)
     }
 
     /// What is wrong although the store can be used: an address that fails, a certificate that expires soon.
