@@ -213,7 +213,9 @@ fn the_last_one_goes_on(hosts: &Hosts) -> Result<()> {
     let a4 = hosts.host("a4")?;
     says(a4, &format!("{}; true", add_pod("later")), |added| added.contains("10.3.1."))?;
     // Its files name a lost server, and it has learned a list of one.
-    says(a4, "grep -c https /var/lib/causeway/store-members", |count| count.trim() == "2")?;
+    says(a4, "tail -n +2 /var/lib/causeway/store-members | grep ^https", |urls| {
+        urls.trim() == "https://192.168.50.32:2379"
+    })?;
     a4.run("systemctl restart causeway-agent")?;
     says(a4, &format!("{}; true", add_pod("restarted")), |added| added.contains("10.3.1."))
 }
