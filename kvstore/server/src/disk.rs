@@ -34,7 +34,7 @@ pub(crate) use snapshot::SnapshotWriter;
 pub(crate) use snapshot::{DIGEST, Hashing, SnapshotReader, check_digest, is_frame_snapshot};
 #[cfg(test)]
 pub(crate) use wal::Prepare;
-pub(crate) use wal::{Replay, Vote, Wal, WalOptions};
+pub(crate) use wal::{NeededSegments, Replay, Vote, Wal, WalOptions};
 
 /// Identifies the owner of the data. Every segment, checkpoint and snapshot starts with it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -178,9 +178,11 @@ impl Server {
         shared.data_dir = Some(config.data_dir.clone());
         let shared =
             Arc::new(shared.with_auth(tokens, Passwords::new(config.bcrypt_cost)).with_clients(config.clients.clone()));
+        let segments = recovered.wal.needed_segments();
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());
         let handle = driver.handle();
-        let files = lost_files::Watcher::start(&config.data_dir, handle.clone()).map_err(StartError::Thread)?;
+        let files =
+            lost_files::Watcher::start(&config.data_dir, segments, handle.clone()).map_err(StartError::Thread)?;
         let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
         let peer_urls = config.initial_advertise_peer_urls.clone();
         let names_members = config.replication.tls.as_ref().is_some_and(crate::PeerTls::names_members);

@@ -20,6 +20,7 @@
 mod active;
 mod batch;
 mod housekeeping;
+mod needed;
 mod options;
 mod record;
 mod replay;
@@ -27,6 +28,7 @@ mod segment;
 
 use std::path::{Path, PathBuf};
 
+pub(crate) use needed::NeededSegments;
 pub(crate) use options::{Prepare, WalOptions};
 pub(crate) use replay::Replay;
 
@@ -70,6 +72,7 @@ pub(crate) struct Wal {
     /// Older segments, oldest first.
     sealed: Vec<Sealed>,
     active: Active,
+    needed: NeededSegments,
     batch: Batch,
     housekeeping: Housekeeping,
     /// The last vote that was synced; a new segment begins with it.
@@ -109,6 +112,7 @@ impl Wal {
             dir,
             options,
             sealed: Vec::new(),
+            needed: NeededSegments::new(header.sequence..=header.sequence),
             active,
             batch,
             housekeeping,
@@ -139,6 +143,7 @@ impl Wal {
             files,
             dir: dir.to_owned(),
             options,
+            needed: NeededSegments::new(sequences(&active, read.sealed.len())),
             sealed: read.sealed.into_iter().map(|(path, last_index)| Sealed { path, last_index }).collect(),
             active,
             batch: Batch::new(read.replay.identity, read.next_batch),
@@ -231,6 +236,7 @@ impl Wal {
     pub(crate) fn release(&mut self, index: u64) -> Result<(), DiskError> {
         self.guarded(|wal| {
             let free = wal.sealed.iter().take_while(|segment| segment.last_index <= index).count();
+            wal.needed.set(sequences(&wal.active, wal.sealed.len() - free));
             wal.housekeeping.release(wal.sealed.drain(..free).map(|segment| segment.path));
             Ok(())
         })
@@ -239,6 +245,10 @@ impl Wal {
     /// The cluster and member that the log belongs to.
     pub(crate) fn identity(&self) -> Identity {
         self.active.header.identity
+    }
+
+    pub(crate) fn needed_segments(&self) -> NeededSegments {
+        self.needed.clone()
     }
 
     /// Number of segments in use.
@@ -297,6 +307,7 @@ impl Wal {
         let next = Active::begin(&self.files, &self.dir, spare, header)?;
         let full = std::mem::replace(&mut self.active, next);
         self.sealed.push(Sealed { path: full.path, last_index: full.last_index });
+        self.needed.set(sequences(&self.active, self.sealed.len()));
         Ok(())
     }
 
@@ -317,4 +328,9 @@ impl Wal {
             self.housekeeping.join();
         }
     }
+}
+
+/// The numbers of the active segment and of so many before it.
+fn sequences(active: &Active, sealed: usize) -> std::ops::RangeInclusive<u64> {
+    active.header.sequence - sealed as u64..=active.header.sequence
 }

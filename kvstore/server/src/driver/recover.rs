@@ -20,7 +20,7 @@ use crate::{
 /// A recovered member, ready to run.
 pub(crate) struct Recovered {
     pub(crate) core: Core,
-    pub(super) wal: Wal,
+    pub(crate) wal: Wal,
     pub(super) checkpoints: Checkpoints,
 }
 

@@ -1,4 +1,4 @@
-//! Notices a data directory that is emptied or replaced under the running store, whose writes to its open log would succeed all the same.
+//! Notices a data directory that is emptied, replaced or robbed of a file under the running store, whose writes to its open log would succeed all the same.
 //!
 //! The store then neither stops nor writes its files again: memory may have the last copy of the data, and the directory may
 //! already belong to a restore. The looks have a thread of their own, because a disk that hangs may hold them up.
@@ -12,7 +12,7 @@ use std::{
     time::Duration,
 };
 
-use crate::driver::Handle;
+use crate::{disk::NeededSegments, driver::Handle};
 
 const EVERY: Duration = Duration::from_millis(500);
 
@@ -30,8 +30,9 @@ struct Folder {
 }
 
 impl Watcher {
-    pub(super) fn start(data_dir: &Path, handle: Handle) -> io::Result<Self> {
-        let mut folders = [Folder::open(data_dir.join("wal"))?, Folder::open(data_dir.join("checkpoints"))?];
+    pub(super) fn start(data_dir: &Path, segments: NeededSegments, handle: Handle) -> io::Result<Self> {
+        let log = data_dir.join("wal");
+        let mut folders = [Folder::open(log.clone())?, Folder::open(data_dir.join("checkpoints"))?];
         let (stop, stopped) = mpsc::channel();
         let goes_on = move || stopped.recv_timeout(EVERY) == Err(RecvTimeoutError::Timeout);
         std::thread::Builder::new().name("store-files".to_owned()).spawn(move || {
@@ -41,9 +42,10 @@ impl Watcher {
                 if !goes_on() {
                     return;
                 }
-                misses = if folders.iter_mut().any(Folder::is_lost) { misses + 1 } else { 0 };
+                let is_lost = folders.iter_mut().any(Folder::is_lost) || segments.is_any_missing(&log);
+                misses = if is_lost { misses + 1 } else { 0 };
             }
-            tracing::error!("the files of the data directory are gone: save a snapshot before this member stops");
+            tracing::error!("files of the data directory are gone: save a snapshot before this member stops");
             // Again and again, since somebody may disarm the alarm.
             handle.report_lost_files();
             while goes_on() {
