@@ -53,8 +53,8 @@ pub struct Keys {
 /// What a restore takes out of the snapshot before any client sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct LeftOut {
-    /// Each lease that has a key with this prefix ends, with all its keys.
-    pub leases_of_prefix: Option<String>,
+    /// Each lease that has a key with one of these prefixes ends, with all its keys.
+    pub leases_of_prefixes: Vec<String>,
     pub keys: Vec<String>,
 }
 
@@ -179,7 +179,8 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     state.alarms.clear();
     let delete =
         |key: &String| Write::DeleteRange(DeleteRangeRequest { key: key.clone().into(), ..Default::default() });
-    let leases = to.left_out.leases_of_prefix.as_ref().map(|prefix| leases_of(&state, prefix)).unwrap_or_default();
+    let leases: BTreeSet<i64> =
+        to.left_out.leases_of_prefixes.iter().flat_map(|prefix| leases_of(&state, prefix)).collect();
     for write in leases.into_iter().map(Write::LeaseRevoke).chain(to.left_out.keys.iter().map(delete)) {
         state
             .apply(runtime::now(), FIRST.1, &Principal::Store, &write)

@@ -46,6 +46,13 @@ impl RangeState {
         assigned.chain(self.published.values().flatten().copied()).any(|cidr| pool.covers(cidr))
     }
 
+    /// Whether a range on a node's record is another node's now, while this one uses others.
+    fn is_outdated(&self, node: &NodeName, range: Prefix) -> bool {
+        let has_it = |ranges: &Vec<Prefix>| ranges.iter().any(|used| overlap(*used, range));
+        let uses_others = self.published.get(node).is_some_and(|own| !own.is_empty() && !has_it(own));
+        uses_others && self.published.values().any(has_it)
+    }
+
     fn is_there(&self, node: &NodeName) -> bool {
         self.requests.contains_key(node) || self.published.contains_key(node)
     }
@@ -121,8 +128,9 @@ impl RangeAllocator {
                     decisions.push(reclaim);
                 }
             }
+            let recorded = seen.assigned.get(node).into_iter().flatten();
             let held: Vec<PodRange> =
-                seen.assigned.get(node).into_iter().flatten().cloned().chain(unrecorded).collect();
+                recorded.filter(|range| !seen.is_outdated(node, range.cidr)).cloned().chain(unrecorded).collect();
             let mut ranges = held.clone();
             for (pool, wanted) in demand {
                 let before = (ranges.len(), taken.len());
@@ -361,6 +369,18 @@ mod tests {
         bench.seen.requests.remove(&name("left"));
         assert_eq!(bench.turn(), "left lost, later: 10.0.1.0/24 fd00::1:0/112 10.0.0.0/24 fd00::/112");
         assert_eq!(bench.turn(), "");
+    }
+
+    #[test]
+    fn a_record_follows_nodes_that_have_changed_their_ranges_since_a_snapshot() {
+        let mut bench = Bench::new();
+        bench.wants("a", &[("default", 1, 0)]);
+        assert_eq!(bench.turn(), "a: 10.0.0.0/24");
+        bench.seen.published.insert(name("a"), vec!["10.0.1.0/24".parse().unwrap()]);
+        bench.seen.published.insert(name("b"), vec!["10.0.0.0/24".parse().unwrap()]);
+        assert_eq!(bench.turn(), "a: 10.0.1.0/24");
+        bench.wants("b", &[("default", 1, 0)]);
+        assert_eq!(bench.turn(), "b: 10.0.0.0/24");
     }
 
     #[test]

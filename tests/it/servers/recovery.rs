@@ -359,7 +359,10 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     };
     restore("true", "cilium/ causeway/")?;
     // A new machine cannot know that the range was given back.
-    restore("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*", "cilium/ causeway/v1/alpha/nodes/")
+    restore(
+        "systemctl stop causeway-store; rm -r /var/lib/causeway-store/*",
+        "cilium/ causeway/v1/alpha/{nodes,ipam/requests}/",
+    )
 }
 
 /// Regression: the snapshot's node counted as back, so its newer pods were dropped. Without that node, its removal told nobody.

@@ -9,8 +9,13 @@ use model::ClusterName;
 
 /// The nodes, pods and Services that processes keep on their leases. Those that run write them again, and until then readers keep
 /// what they know. The snapshot's would bring back what has gone since, and let a node that is away seem to have no newer pods.
-pub(super) fn live_state() -> LeftOut {
-    LeftOut { leases_of_prefix: Some(wire::key::STATE.to_owned()), keys: Vec::new() }
+pub(super) fn live_state(cluster: Option<&ClusterName>) -> LeftOut {
+    // A node's first request for a range has a lease of its own.
+    let requests = cluster.map(wire::own::ipam_requests_prefix);
+    LeftOut {
+        leases_of_prefixes: requests.into_iter().chain([wire::key::STATE.to_owned()]).collect(),
+        keys: Vec::new(),
+    }
 }
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.

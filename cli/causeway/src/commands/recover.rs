@@ -282,7 +282,7 @@ impl Recovery {
     }
 
     fn restore(&self, file: &Path) -> Result<()> {
-        let mut left_out = live_state();
+        let mut left_out = live_state(Some(&self.cluster));
         if let Ok(replaced) = snapshot::keys_of_stopped(&self.data, wire::own::ROOT) {
             left_out.keys = released_ranges(&self.cluster, &snapshot::keys(file, wire::own::ROOT)?, &replaced);
         }

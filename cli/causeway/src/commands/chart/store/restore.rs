@@ -81,7 +81,11 @@ impl Restore {
         ensure!(received == self.bytes, "only {received} of {} bytes have arrived", self.bytes);
         self.cluster_name.iter().try_for_each(|own| check_origin(file.path(), own))?;
         files::remove(&unfinished)?;
-        let to = snapshot::Restore { data_dir: unfinished.clone(), left_out: live_state(), ..Default::default() };
+        let to = snapshot::Restore {
+            data_dir: unfinished.clone(),
+            left_out: live_state(self.cluster_name.as_ref()),
+            ..Default::default()
+        };
         snapshot::restore(file.path(), &to)?;
         files::remove(&target)?;
         std::fs::rename(&unfinished, &target).with_context(|| format!("create {}", target.display()))
