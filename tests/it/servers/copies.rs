@@ -71,8 +71,8 @@ pub(super) fn a_recovery_with_an_early_copy_stops_the_later_servers(hosts: &Host
     servers[0].lose()?;
     wait_until("the others take a write", WITHIN, || servers[1].run("causeway kvstore set --key later --value 1"))?;
     b1.run("tar -C / -xf /mnt/early-etc.tar")?;
-    // Regression: it did not know whom to ask, and stopped a majority that worked.
-    refuses(b1, recover, "nothing is changed: the store works")?;
+    // Regression: it did not know whom to ask, and the majority went on as a second store.
+    refuses(b1, &format!("{recover} --force"), "would go on as a second one")?;
     servers[1..].iter().try_for_each(|host| host.lose())?;
     b1.run(recover)?;
     for host in servers {

@@ -3,6 +3,7 @@
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
 mod departed;
+mod later_servers;
 mod objections;
 mod survey;
 
@@ -18,6 +19,7 @@ use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
 use self::departed::released_ranges;
+use self::later_servers::later_servers;
 use self::objections::{Position, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, live_state};
@@ -182,10 +184,8 @@ impl Recovery {
             Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
         let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
-        let found = match &source {
-            Source::Snapshot(file) if found.is_none() && !force => unknown_server(layout, &cluster, file).await?,
-            _ => found,
-        };
+        let later = later_servers(layout, &cluster, &source, &data).await?;
+        let found = found.or_else(|| later.iter().find(|member| member.has_leader).map(works_elsewhere));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
@@ -207,8 +207,11 @@ impl Recovery {
             );
         }
         let mut cluster_ids = bootstrap::store_ids(&layout.pki())?;
-        cluster_ids.extend(members.iter().map(|member| member.cluster_id));
-        let peer_urls = bootstrap::known_peer_urls(layout)?;
+        cluster_ids.extend(members.iter().chain(&later).map(|member| member.cluster_id));
+        let mut peer_urls = bootstrap::known_peer_urls(layout)?;
+        if bootstrap::may_have_other_servers(layout) {
+            peer_urls.extend(later.iter().filter_map(Answering::peer_url));
+        }
         // An only server that goes on where it was replaces nothing, so its store keeps its ID.
         if peer_urls.is_empty() && matches!(source, Source::OwnData) && !kvstore_server::is_retired(&data) {
             cluster_ids.clear();
@@ -229,7 +232,9 @@ impl Recovery {
         if !kvstore_server::has_member(&data)? {
             return Ok(None);
         }
-        let members = Survey::take(layout).await?.members;
+        let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
+        let mut members = Survey::take(layout).await?.members;
+        members.extend(later_servers(layout, &cluster, &Source::OwnData, &data).await?);
         if let Some(Answering { host, .. }) = members.iter().find(|member| !member.is_own) {
             bail!(
                 "nothing is changed: this host has the files of the server at {host}, whose store runs. To take its place and lose its \
@@ -244,7 +249,7 @@ impl Recovery {
             data,
             source: Source::OwnData,
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
-            cluster: bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name,
+            cluster,
             replaces_working_store: false,
         }))
     }
@@ -312,15 +317,6 @@ impl Recovery {
         std::fs::File::open(&self.data)?.sync_all()?;
         files::remove(&restored)
     }
-}
-
-/// This server's files may be older than the snapshot, whose hosts may have become servers since.
-async fn unknown_server(layout: &Layout, cluster: &ClusterName, file: &Path) -> Result<Option<String>> {
-    let hosts = snapshot::keys(file, &wire::own::nodes_prefix(cluster))?.by_name;
-    let registrations = hosts.values().filter_map(|value| wire::own::decode_registration(value));
-    let addresses: Vec<_> = registrations.flat_map(|registration| registration.addresses).collect();
-    let members = bootstrap::ask_hosts(layout, &addresses).await?;
-    Ok(members.iter().find(|member| !member.is_own && member.has_leader).map(works_elsewhere))
 }
 
 /// A server whose files name no others cannot ask them, but they have called it.

@@ -53,6 +53,13 @@ pub struct Answering {
     pub voters: usize,
 }
 
+impl Answering {
+    /// Where other members call it.
+    pub fn peer_url(&self) -> Option<String> {
+        self.host.parse().ok().map(peer_url)
+    }
+}
+
 /// What the data directory of a returning server has.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FormerData {
