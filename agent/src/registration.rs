@@ -245,6 +245,7 @@ impl Inputs {
     async fn holder(&self, name: &model::NodeName, registered: Option<&KeyValue>) -> Result<Option<Holder>, Error> {
         let node_key = wire::node::key(&self.own.cluster, name);
         let node = self.store.range(Range::key(node_key.clone())).await?.kvs.pop();
+        let node = node.filter(|kv| !wire::node::is_removed(&kv.value));
         let (registration, lease) = match (registered, &node) {
             (Some(kv), _) => (own::decode_registration(&kv.value).unwrap_or_default(), kv.lease),
             (None, Some(kv)) => {

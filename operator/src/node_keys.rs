@@ -6,14 +6,12 @@ use std::time::Duration;
 
 use anyhow::Result;
 use bytes::Bytes;
-use kvstore::{Backend, Cause, Compare, KeyValue, LeaseId, Op, Range, Txn, list};
+use kvstore::{Backend, Cause, Compare, KEY_LEASE_TTL, KeyValue, LeaseId, Op, Range, Txn, list};
 use model::{ClusterName, Node, NodeName, Prefix};
 use wire::{Source, identity, ip, own};
 
 /// How long a node's key says that it is removed before it is deleted, so that API servers and mirrors pass that on.
 const ANNOUNCED: Duration = Duration::from_secs(1);
-
-const STAND_IN_TTL: Duration = Duration::from_secs(60);
 
 /// The keys of a node in the store.
 #[derive(Debug, Default)]
@@ -28,6 +26,8 @@ pub struct NodeKeys {
     published: Option<KeyValue>,
     /// A key and a value that stand in for that one if the store lacks it. After a restore, readers still have the node.
     stand_in: Option<(Bytes, Vec<u8>)>,
+    /// Then some readers may not have found the store yet.
+    is_restored: bool,
     ranges: Vec<Prefix>,
     /// The key that must be updated when a pod CIDR is released.
     turn: Bytes,
@@ -68,6 +68,8 @@ impl NodeKeys {
             left.leases.extend(kv.lease);
             left.own.push(kv.key);
         }
+        let first_store = store.range(Range::key(own::ipam_first_store_key(cluster))).await?;
+        left.is_restored = first_store.kvs.iter().any(|kv| kv.value != format!("{:x}", first_store.header.cluster_id));
         // A new node may have got the address of this one.
         let prefix = wire::node::prefix(Source::State, cluster);
         for kv in list(store, prefix.clone(), 0).await?.kvs.iter().filter(|kv| kv.key != node_key.as_bytes()) {
@@ -142,11 +144,14 @@ impl NodeKeys {
             && let Some(marked) = wire::node::mark_removed(value)
         {
             // The lease takes the key away also if this process dies, and leaves one that an agent has written meanwhile.
-            let lease = store.lease_grant(STAND_IN_TTL).await?.id;
+            let lease = store.lease_grant(KEY_LEASE_TTL).await?.id;
             let is_absent = Compare::Version(key.clone(), 0);
             store.txn(Txn::when([is_absent]).then([Op::put(key.clone(), marked, Some(lease))])).await?;
-            runtime::sleep(ANNOUNCED).await;
-            self.leases.insert(lease);
+            // In a restored store it stays for as long as readers would keep the node.
+            if !self.is_restored {
+                runtime::sleep(ANNOUNCED).await;
+                self.leases.insert(lease);
+            }
         }
         for key in &self.own {
             // Makes a concurrent allocation of pod CIDRs fail and start again.
@@ -172,7 +177,6 @@ impl NodeKeys {
 
 #[cfg(test)]
 mod tests {
-    use kvstore::KEY_LEASE_TTL;
     use kvstore::fake::Fake;
 
     use super::*;

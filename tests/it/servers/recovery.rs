@@ -379,7 +379,10 @@ fn a_host_that_is_away_stays_until_it_is_removed(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.3"))?;
     says(a1, "causeway kvstore get --recursive cilium/state/nodes/", |nodes| nodes.contains("/alpha/a1"))?;
     a1.run("causeway node remove a4 --force")?;
-    says(a1, "causeway node list", |nodes| !nodes.contains("/a4"))
+    says(a1, "causeway node list", |nodes| !nodes.contains("/a4"))?;
+    // What tells later readers of the removal does not hold the name.
+    a4.run("systemctl start causeway-agent")?;
+    says(a1, "causeway node list", |nodes| nodes.contains("/a4"))
 }
 
 /// Regression: the snapshot had the revocation under a key that the copy lacks.

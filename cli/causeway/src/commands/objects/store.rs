@@ -168,7 +168,7 @@ impl Store {
         let prefix = wire::node::prefix(wire::key::Source::State, &self.cluster);
         let listed = kvstore::list(&*self.client, prefix.clone(), 0).await.context("read the cluster's nodes")?;
         let mut behind = NodesBehind::default();
-        for kv in listed.kvs {
+        for kv in listed.kvs.iter().filter(|kv| !wire::node::is_removed(&kv.value)) {
             let name = wire::key::name_after(&prefix, &kv.key).unwrap_or_default();
             // Agents report records that they cannot read.
             if let Ok(node) = wire::node::decode(&String::from_utf8_lossy(&kv.key), name, &kv.value) {
