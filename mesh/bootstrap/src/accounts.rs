@@ -145,6 +145,11 @@ impl Accounts {
             crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()),
             crate::servers::keep_renewing(self.pki.clone()),
             crate::servers::keep_stopping_second_stores(self.pki.clone(), self.keeper.root.clone()),
+            crate::servers::keep_forgetting_former_hosts(
+                self.pki.clone(),
+                self.cluster.clone(),
+                self.keeper.store.clone()
+            ),
         );
     }
 

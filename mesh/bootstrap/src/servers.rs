@@ -7,6 +7,7 @@
 //! ```
 //! Members have an authority of their own, because any certificate of the cluster's would do to act as one.
 
+mod former_hosts;
 mod own_keys;
 mod own_member;
 mod promotion;
@@ -34,6 +35,8 @@ use crate::first_host::{STORE_PORT, Writer, host_of, store_certificate};
 use crate::token::Secret;
 use crate::{Layout, Token, config_files, files, membership, options_of, token};
 
+pub(crate) use former_hosts::keep_forgetting_former_hosts;
+pub use former_hosts::note_former_hosts;
 pub(crate) use own_keys::issue_lost;
 pub use own_keys::{lost_key, replace_lost_keys};
 pub(crate) use own_member::OwnMember;

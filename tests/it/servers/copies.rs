@@ -8,6 +8,7 @@ use crate::hosts::steps::{refuses, says};
 use crate::hosts::{Host, Hosts, WITHIN};
 
 const RETIRED: &str = "cat /var/lib/causeway-store/retired";
+const PLUG_IN: &str = "ip link set eth0 up; systemctl start causeway-store || true";
 
 /// That of a1, before it admits servers.
 pub(super) fn take_an_image(hosts: &Hosts) -> Result<()> {
@@ -72,13 +73,15 @@ pub(super) fn a_recovery_with_an_early_copy_stops_the_later_servers(hosts: &Host
     wait_until("the others take a write", WITHIN, || servers[1].run("causeway kvstore set --key later --value 1"))?;
     b1.run("tar -C / -xf /mnt/early-etc.tar")?;
     // Regression: it did not know whom to ask, and the majority went on as a second store.
-    refuses(b1, &format!("{recover} --force"), "would go on as a second one")?;
+    refuses(b1, &format!("{recover} --force"), "could go on as a second one")?;
     servers[1..].iter().try_for_each(|host| host.lose())?;
     b1.run(recover)?;
-    for host in servers {
-        host.run("ip link set eth0 up; systemctl start causeway-store || true")?;
+    // Regression: only the first one could name the others.
+    for some in [&servers[1..], &servers[..1]] {
+        some.iter().try_for_each(|host| host.run(PLUG_IN).map(drop))?;
+        some.iter().try_for_each(|host| says(host, RETIRED, |reason| reason.contains("replaced by a recovery")))?;
     }
-    servers.iter().try_for_each(|host| says(host, RETIRED, |reason| reason.contains("replaced by a recovery")))
+    Ok(())
 }
 
 /// Regression: `join --server` and `leave` removed the member of the original.

@@ -7,7 +7,7 @@ mod later_servers;
 mod objections;
 mod survey;
 
-use std::net::Ipv4Addr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
 use self::departed::released_ranges;
-use self::later_servers::later_servers;
+use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, live_state};
@@ -65,11 +65,13 @@ pub(super) enum Source {
 
 /// A recovery that has passed its checks.
 pub(super) struct Recovery {
+    pki: PathBuf,
     data: PathBuf,
     source: Source,
     /// The IDs of the stores that this server has seen, or whose members answer.
     cluster_ids: Vec<u64>,
     former_members: FormerMembers,
+    former_hosts: Vec<IpAddr>,
     cluster: ClusterName,
     replaces_working_store: bool,
 }
@@ -184,7 +186,7 @@ impl Recovery {
             Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
         let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
-        let later = later_servers(layout, &cluster, &source, &data).await?;
+        let LaterServers { members: later, to_call } = later_servers(layout, &cluster, &source, &data).await?;
         let found = found.or_else(|| later.iter().find(|member| member.has_leader).map(works_elsewhere));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
@@ -218,7 +220,16 @@ impl Recovery {
         }
         let former_members = FormerMembers::with(&data, peer_urls);
         let replaces_working_store = members.iter().any(|member| !member.is_own && member.has_leader);
-        Ok(Self { data, source, cluster_ids, former_members, cluster, replaces_working_store })
+        Ok(Self {
+            pki: layout.pki(),
+            data,
+            source,
+            cluster_ids,
+            former_members,
+            former_hosts: to_call,
+            cluster,
+            replaces_working_store,
+        })
     }
 
     /// For an only member that moves to another address. This machine may be a copy, whose original must stop when it returns.
@@ -234,7 +245,8 @@ impl Recovery {
         }
         let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
         let mut members = Survey::take(layout).await?.members;
-        members.extend(later_servers(layout, &cluster, &Source::OwnData, &data).await?);
+        let later = later_servers(layout, &cluster, &Source::OwnData, &data).await?;
+        members.extend(later.members);
         if let Some(Answering { host, .. }) = members.iter().find(|member| !member.is_own) {
             bail!(
                 "nothing is changed: this host has the files of the server at {host}, whose store runs. To take its place and lose its \
@@ -246,6 +258,8 @@ impl Recovery {
         );
         Ok(Some(Self {
             former_members: FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?),
+            former_hosts: later.to_call,
+            pki: layout.pki(),
             data,
             source: Source::OwnData,
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
@@ -267,6 +281,8 @@ impl Recovery {
     /// The same without a word of other servers.
     pub(super) fn change_data(self) -> Result<()> {
         tokio::task::block_in_place(|| {
+            // The snapshot's hosts are not restored, so a second run on the new data could not tell them.
+            bootstrap::note_former_hosts(&self.pki, &self.former_hosts)?;
             bootstrap::disable(UNIT)?;
             let done = match &self.source {
                 Source::OwnData => kvstore_server::force_new_cluster(&self.data, &self.cluster_ids).map_err(Into::into),
