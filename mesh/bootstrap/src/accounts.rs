@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use kvstore::EtcdConfig;
-use model::NodeName;
+use model::{ClusterName, NodeName};
 use tokio::sync::Mutex;
 
 pub use self::keeper::UserKeeper;
@@ -137,7 +137,7 @@ impl Accounts {
     }
 
     /// Promotes the learners of further servers, stops second stores, and renews the certificates of this one's member. Never returns.
-    pub(crate) async fn keep_members(&self) {
+    pub(crate) async fn keep_members(&self, cluster: ClusterName) {
         if own_etcd::is_used(&self.pki) {
             return std::future::pending().await;
         }
@@ -145,11 +145,7 @@ impl Accounts {
             crate::servers::keep_promoting(self.pki.clone(), self.keeper.root.clone(), self.keeper.store.clone()),
             crate::servers::keep_renewing(self.pki.clone()),
             crate::servers::keep_stopping_second_stores(self.pki.clone(), self.keeper.root.clone()),
-            crate::servers::keep_forgetting_former_hosts(
-                self.pki.clone(),
-                self.cluster.clone(),
-                self.keeper.store.clone()
-            ),
+            crate::servers::keep_forgetting_former_hosts(self.pki.clone(), cluster, self.keeper.store.clone()),
         );
     }
 

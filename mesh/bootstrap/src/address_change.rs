@@ -79,24 +79,42 @@ pub(crate) fn move_store(
     paths.iter().try_for_each(|path| replace(path, &format!("//{old}:"), &format!("//{new}:")))
 }
 
-/// Points a host that has joined at the store on `first_host`, if that answers with a certificate of the cluster, and
-/// the host's own is silent or another one. Returns whether it did.
+/// What a host that has joined would give up for another store.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum OwnStore {
+    /// It does not answer, or has no leader.
+    IsDown,
+    /// It has a leader.
+    Works,
+}
+
+/// `None` unless the store on `server` answers with a certificate of the cluster, and is not the one that this host uses.
+///
+/// # Errors
+///
+/// When `store-client.yaml` cannot be read.
+pub async fn compare_stores(layout: &Layout, server: &Address) -> Result<Option<OwnStore>> {
+    let config = kvstore::load_config(&layout.store_client())?;
+    if config.endpoints.len() != 1 {
+        return Ok(None);
+    }
+    let moved = only_at_host(&config, server);
+    let (own, given) = tokio::join!(store_id(&config), store_id(&moved));
+    let state = if own.is_some() { OwnStore::Works } else { OwnStore::IsDown };
+    Ok((given.is_some() && given != own).then_some(state))
+}
+
+/// Points a host that has joined at the store on `server`, after [`compare_stores`].
 ///
 /// # Errors
 ///
 /// When `store-client.yaml` cannot be read or written.
-pub async fn follow_store(layout: &Layout, first_host: &Address) -> Result<bool> {
+pub fn follow_store(layout: &Layout, server: &Address) -> Result<()> {
     let config = kvstore::load_config(&layout.store_client())?;
-    let [endpoint] = &config.endpoints[..] else { return Ok(false) };
-    let (old, new) = (format!("//{}:", host_of(endpoint)), format!("//{}:", first_host.host));
-    let moved = only_at_host(&config, first_host);
-    let (own, given) = tokio::join!(store_id(&config), store_id(&moved));
-    if given.is_none() || given == own {
-        return Ok(false);
-    }
+    let [endpoint] = &config.endpoints[..] else { return Ok(()) };
     // It may name the given store as one that this host has left, and must not go back to.
     config.members_file.iter().try_for_each(|file| files::remove(file))?;
-    replace(&layout.store_client(), &old, &new).map(|()| true)
+    replace(&layout.store_client(), &format!("//{}:", host_of(endpoint)), &format!("//{}:", server.host))
 }
 
 /// Whether the store on `server` has no user for this host, as after a restore from before it joined.

@@ -23,8 +23,12 @@ use tokio_rustls::{TlsConnector, client::TlsStream};
 
 use self::staged::Staged;
 use crate::config_files::Overrides;
+use crate::first_host::host_of;
 use crate::member::write_membership;
-use crate::protocol::{Answer, MAX_ANSWER, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
+use crate::protocol::{
+    Answer, FORMER_MEMBERS, FORMER_MEMBERS_PATH, MAX_ANSWER, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH,
+    TAKE_OVER,
+};
 use crate::server::PORT;
 use crate::{Layout, ServerKit, Token};
 
@@ -130,6 +134,29 @@ pub async fn join_again(layout: &Layout, address: &Address, token: &Token, host:
     }
     let (_, certificate_request) = authority::request().map_err(|error| JoinError::Unusable(error.into()))?;
     ask_for_admission(address, token, host, certificate_request).await.map(|_| true)
+}
+
+/// Tells a server the members that this host has known, so that it can stop them if its store has replaced theirs.
+///
+/// # Errors
+///
+/// [`JoinError`], also with a server of 0.3.0.
+pub async fn name_former_members(
+    layout: &Layout,
+    address: &Address,
+    token: &Token,
+    node: &NodeName,
+) -> Result<(), JoinError> {
+    let config = kvstore::load_config(&layout.store_client()).map_err(|error| JoinError::Unusable(error.into()))?;
+    let known = kvstore::known_endpoints(&config);
+    let hosts: Vec<&str> = known.iter().map(|url| host_of(url)).filter(|host| *host != address.host).collect();
+    let (stream, _) = connect(address, token).await?;
+    let request = Request {
+        secret: token.secret.text().to_owned(),
+        node_name: node.to_string(),
+        certificate_request: String::new(),
+    };
+    ask(address, stream, FORMER_MEMBERS_PATH, &request, &[(FORMER_MEMBERS, hosts.join(","))]).await
 }
 
 /// Also returns this host's address on the way to the server.

@@ -34,8 +34,8 @@ mod token;
 mod units;
 
 pub use accounts::{ChartUser, UserKeeper, Users, keep_users, revoke, share_secrets};
-pub use address_change::{check_store_address, follow_store, lost_address};
-pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join, join_again};
+pub use address_change::{OwnStore, check_store_address, compare_stores, follow_store, lost_address};
+pub use client::{Address, JoinError, Newcomer, fetch_server_kit, join, join_again, name_former_members};
 pub use cluster_options::cluster_options;
 pub use defaults::{lib_dir, remember_defaults, remembered_defaults};
 pub use first_host::{Setup, SetupOptions, check_set_up, set_up};

@@ -17,6 +17,11 @@ pub(crate) const PATH: &str = "/v1/join";
 /// Path at which the secret for servers gets a [`ServerKit`](crate::ServerKit). The request is the same, and so far only its
 /// secret and name count.
 pub(crate) const SERVER_PATH: &str = "/v1/server";
+/// Path at which a host that comes from another store names that one's members, in the header [`FORMER_MEMBERS`]. The request is
+/// the same, with the secret for hosts.
+pub(crate) const FORMER_MEMBERS_PATH: &str = "/v1/former-members";
+/// Their addresses, separated by commas.
+pub(crate) const FORMER_MEMBERS: &str = "causeway-former-members";
 /// Maximum size of a response. That one has the list of all hosts twice, and the other may have a bundle of authorities.
 pub(crate) const MAX_ANSWER: usize = 4 << 20;
 
@@ -29,7 +34,7 @@ pub(crate) const TAKE_OVER: &str = "causeway-take-over";
 pub(crate) const MAX_BODY: usize = 32 << 10;
 
 /// Maximum number of store endpoints that are accepted.
-const MAX_ENDPOINTS: usize = 16;
+pub(crate) const MAX_ENDPOINTS: usize = 16;
 
 /// `POST /v1/join`.
 #[derive(Serialize, Deserialize)]

@@ -28,7 +28,7 @@ use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Response, StatusCode};
 use hyper_util::rt::TokioIo;
-use model::{ClusterOptions, NodeName};
+use model::{ClusterName, ClusterOptions, NodeName};
 use runtime::Process;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_rustls::TlsAcceptor;
@@ -39,7 +39,10 @@ use self::own_agent::{OwnAgent, Settings};
 use crate::accounts::{Accounts, user};
 use crate::config_files::Features;
 use crate::hosts::Hosts;
-use crate::protocol::{Answer, MAX_BODY, NODE_ADDRESS, PATH, Refusal, Request, SERVER_PATH, TAKE_OVER};
+use crate::protocol::{
+    Answer, FORMER_MEMBERS, FORMER_MEMBERS_PATH, MAX_BODY, MAX_ENDPOINTS, NODE_ADDRESS, PATH, Refusal, Request,
+    SERVER_PATH, TAKE_OVER,
+};
 use crate::token::Secret;
 use crate::{ServerKit, files, hubble, servers};
 
@@ -107,16 +110,16 @@ pub async fn run(args: Args, ask_agent: AskAgent) -> Result<ExitCode> {
     let address = args.join_listen_addr;
     let listener = TcpListener::bind(address).await.with_context(|| format!("listen on {address}"))?;
     tracing::info!(%address, "hosts can join");
-    process.tasks.spawn("store-users", keep_users_in_sync(Arc::clone(&server)));
+    process.tasks.spawn("store-users", keep_users_in_sync(Arc::clone(&server), args.own.name.clone()));
     process.tasks.spawn("write-back-remotes", server.agent.clone().write_back_remotes());
     process.tasks.spawn("join-server", accept(listener, TlsAcceptor::from(Arc::new(tls)), server));
     Ok(process.until_end().await?)
 }
 
-async fn keep_users_in_sync(server: Arc<Server>) {
+async fn keep_users_in_sync(server: Arc<Server>, cluster: ClusterName) {
     match &server.accounts {
         Some(accounts) => {
-            tokio::join!(accounts.keep_in_sync(), accounts.keep_members());
+            tokio::join!(accounts.keep_in_sync(), accounts.keep_members(cluster));
         }
         None => {
             tracing::warn!("the cluster was created without users in its store: every host has full access to it");
@@ -174,8 +177,9 @@ async fn serve(stream: TcpStream, peer: SocketAddr, tls: TlsAcceptor, server: Ar
 impl Server {
     async fn respond(&self, request: hyper::Request<Incoming>, peer: IpAddr) -> Response<Full<Bytes>> {
         let is_server = request.uri().path() == SERVER_PATH;
-        if request.uri().path() != PATH && !is_server {
-            return refuse(StatusCode::NOT_FOUND, "there is only /v1/join, and /v1/server");
+        let names_members = request.uri().path() == FORMER_MEMBERS_PATH;
+        if request.uri().path() != PATH && !is_server && !names_members {
+            return refuse(StatusCode::NOT_FOUND, "there is only /v1/join, /v1/server and /v1/former-members");
         }
         if request.method() != Method::POST {
             return refuse(StatusCode::METHOD_NOT_ALLOWED, "/v1/join takes POST");
@@ -183,6 +187,8 @@ impl Server {
         let headers = request.headers();
         let told = headers.get(NODE_ADDRESS).and_then(|value| value.to_str().ok()?.parse().ok());
         let (address, takes_over) = (told.unwrap_or(peer.to_canonical()), headers.contains_key(TAKE_OVER));
+        let named = headers.get(FORMER_MEMBERS).and_then(|value| value.to_str().ok()).unwrap_or_default();
+        let former: Vec<IpAddr> = named.split(',').filter_map(|word| word.parse().ok()).take(MAX_ENDPOINTS).collect();
         let body = tokio::time::timeout(REQUEST_TIMEOUT, Limited::new(request.into_body(), MAX_BODY).collect()).await;
         let Ok(Ok(body)) = body else {
             return refuse(StatusCode::BAD_REQUEST, "the request is too large, or came too slowly");
@@ -213,6 +219,13 @@ impl Server {
             return refuse(StatusCode::FORBIDDEN, "wrong token");
         }
         self.limiter.clear_failures(peer);
+        if names_members {
+            tracing::info!(%peer, ?former, "a host names the members of its former store");
+            return match servers::note_former_hosts(&self.pki, &former) {
+                Ok(()) => json(StatusCode::OK, &()),
+                Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
+            };
+        }
         // A restored store brings the secret back, but not the members' authority.
         if is_server && !servers::admits_servers(&self.pki) {
             return refuse(StatusCode::CONFLICT, "it takes no servers yet: run `causeway token --server` there");

@@ -84,6 +84,19 @@ pub(super) fn a_recovery_with_an_early_copy_stops_the_later_servers(hosts: &Host
     Ok(())
 }
 
+/// Regression: neither store knew of the other, a host changed from one to the other without a word, and all were OK.
+pub(super) fn a_host_names_the_servers_that_a_copy_lacks(hosts: &Hosts) -> Result<()> {
+    let (others, a4) = ([hosts.host("a2")?, hosts.host("a3")?], hosts.host("a4")?);
+    hosts.host("a1")?.lose()?;
+    hosts
+        .host("b1")?
+        .run("tar -C / -xf /mnt/early-etc.tar; causeway recover --empty --address 192.168.50.35 >/mnt/join")?;
+    says(a4, "causeway status | grep ^KVStore || true", |line| line.contains("Ok"))?;
+    refuses(a4, "$(cat /mnt/join)", "nothing is changed: this host's store works")?;
+    a4.run("$(cat /mnt/join) --force")?;
+    others.iter().try_for_each(|host| says(host, RETIRED, |reason| reason.contains("replaced by a recovery")))
+}
+
 /// Regression: `join --server` and `leave` removed the member of the original.
 pub(super) fn a_clone_leaves_its_original_alone(hosts: &Hosts) -> Result<()> {
     let (a3, b1) = (hosts.host("a3")?, hosts.host("b1")?);

@@ -244,6 +244,9 @@ fn a_new_machine_takes_the_place_of_all_servers() {
         .stage("an image", copies::take_an_image)
         .stage("three servers", grow)
         .destructive_step("an early copy", |hosts| copies::a_recovery_with_an_early_copy_stops_the_later_servers(hosts))
+        .destructive_step("an early copy without data", |hosts| {
+            copies::a_host_names_the_servers_that_a_copy_lacks(hosts)
+        })
         .stage("the image returns", copies::an_image_from_before_there_were_servers_stops)
         .step("a removed server's image", copies::the_image_of_a_removed_server_stops)
         .step("a restore on the image", copies::a_restore_on_an_early_image_stops_the_others)
@@ -481,7 +484,7 @@ fn a_host_can_return_to_a_store_that_it_has_left(hosts: &Hosts) -> Result<()> {
     for (server, address) in [("a1", "192.168.50.31"), ("b1", "192.168.50.35")] {
         says(hosts.host(server)?, &format!("causeway kvstore set --key causeway/server --value {server}"), |_| true)?;
         // With two stores, no agent is healthy.
-        a4.run(&format!("causeway join {address} $(cat /mnt/token) --wait 1s || true"))?;
+        a4.run(&format!("causeway join {address} $(cat /mnt/token) --force --wait 1s || true"))?;
         says(a4, "causeway kvstore get causeway/server", |value| value.contains(server))?;
     }
     Ok(())

@@ -5,7 +5,7 @@ use std::process::ExitCode;
 use std::time::SystemTime;
 
 use anyhow::{Result, bail, ensure};
-use bootstrap::{Address, FormerData, Layout, Newcomer, OTHER_HOSTS, ServerKit, Started, Token};
+use bootstrap::{Address, FormerData, Layout, Newcomer, OTHER_HOSTS, OwnStore, ServerKit, Started, Token};
 use kvstore_server::RecoverError;
 use model::NodeName;
 
@@ -29,8 +29,9 @@ pub(crate) struct Args {
     /// Also run a member of the store, an operator and a join server; needs the token of `causeway token --server`
     #[arg(long)]
     server: bool,
-    /// With --server: go on although this server has acknowledged writes that the other members have forgotten; those are lost
-    #[arg(long, requires = "server")]
+    /// Go on although this host uses another store that works, or this server has acknowledged writes that the other members have
+    /// forgotten; those are lost
+    #[arg(long)]
     force: bool,
     #[command(flatten)]
     host: Host,
@@ -134,15 +135,8 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
                 member.own.name
             );
             eprintln!("this host belongs to cluster {} already", member.own.name);
-            let is_plain = !member.is_first && !layout.has_own_etcd();
-            if is_plain
-                && bootstrap::join_again(layout, &args.first_host, &args.token, &newcomer(args, layout)?).await?
-            {
-                eprintln!("its store is from before this host joined, and has admitted it again");
-            }
-            if is_plain && bootstrap::follow_store(layout, &args.first_host).await? {
-                eprintln!("its store has moved: {} has the new address", layout.store_client().display());
-                tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))?;
+            if !member.is_first && !layout.has_own_etcd() {
+                join_again(args, layout).await?;
             }
             member.own
         }
@@ -161,6 +155,34 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
         eprintln!("if other hosts have files in {}, copy them here", layout.config.join("manifests").display());
     }
     Ok(if is_ready { ExitCode::SUCCESS } else { ExitCode::FAILURE })
+}
+
+/// For a plain host whose store has moved, or was restored.
+async fn join_again(args: &Args, layout: &Layout) -> Result<()> {
+    let (server, host) = (&args.first_host, newcomer(args, layout)?);
+    let compare = async || {
+        let own = bootstrap::compare_stores(layout, server).await?;
+        ensure!(
+            args.force || own != Some(OwnStore::Works),
+            "nothing is changed: this host's store works, and that of {server} is another one. If that is a mistaken recovery, bring \
+             its server back by `causeway join ADDRESS TOKEN --server`. With --force this host follows it, and its present store may stop"
+        );
+        Ok(own)
+    };
+    let mut own = compare().await?;
+    if bootstrap::join_again(layout, server, &args.token, &host).await? {
+        eprintln!("its store is from before this host joined, and has admitted it again");
+        own = compare().await?;
+    }
+    if own.is_none() {
+        return Ok(());
+    }
+    if let Err(error) = bootstrap::name_former_members(layout, server, &args.token, &host.node).await {
+        eprintln!("warning: the server is not told of this host's former store, so see that it stays off: {error}");
+    }
+    bootstrap::follow_store(layout, server)?;
+    eprintln!("its store has moved: {} has the new address", layout.store_client().display());
+    tokio::task::block_in_place(|| bootstrap::restart(&["causeway-agent", "causeway-operator"]))
 }
 
 fn newcomer(args: &Args, layout: &Layout) -> Result<Newcomer> {
