@@ -51,6 +51,20 @@ pub(super) fn the_image_of_a_removed_server_stops(hosts: &Hosts) -> Result<()> {
     the_image_stops_and_joins(hosts)
 }
 
+/// Regression: a server knew only of the removals that it had seen.
+pub(super) fn a_server_that_came_later_stops_the_image(hosts: &Hosts) -> Result<()> {
+    let (a1, a2, a3, b1) = (hosts.host("a1")?, hosts.host("a2")?, hosts.host("a3")?, hosts.host("b1")?);
+    a1.run("systemctl stop causeway-{store,join}")?;
+    wait_until("a1 is removed", WITHIN, || a2.run("causeway kvstore member remove a1"))?;
+    b1.run(&format!("causeway join --server 192.168.50.32 {}", a2.run("causeway token --server")?))?;
+    has_voters(b1, &["a2", "a3", "b1"])?;
+    // Their members stay, but call nobody.
+    [a2, a3].iter().try_for_each(|host| host.run("systemctl stop causeway-join").map(drop))?;
+    put_image_back(a1)?;
+    a1.run("systemctl start causeway-store || true")?;
+    says(a1, RETIRED, |reason| reason.contains("before its cluster had other members"))
+}
+
 /// Regression: the restored store knew none of the others, so both went on.
 pub(super) fn a_restore_on_an_early_image_stops_the_others(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;

@@ -6,7 +6,7 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result, bail, ensure};
-use etcd_client::{Member, ResponseHeader};
+use etcd_client::{GetOptions, Member, ResponseHeader};
 use kvstore::EtcdConfig;
 use model::NodeName;
 use tokio::task::JoinSet;
@@ -29,6 +29,8 @@ const STORE_IDS: &str = "store-ids";
 const STORE_PEERS: &str = "store-peers";
 /// The same for the last members that were removed or have moved, whose machines may return from a copy.
 const REMOVED_PEERS: &str = "removed-peers";
+/// The key with the present and the removed ones, for the servers that join later. Hosts may read nothing here.
+const ALL_PEERS: &str = "causeway-servers/v1/peers";
 const MAX_REMOVED_PEERS: usize = 16;
 /// Each takes a file descriptor.
 const ASKED_AT_ONCE: usize = 500;
@@ -244,7 +246,8 @@ pub(super) fn note_former_peers(pki: &Path, urls: &[String]) -> Result<()> {
 /// Takes the peer URLs from before a change and after it, a line each.
 fn note_removed(pki: &Path, before: &str, after: &str) -> Result<()> {
     let mut removed: Vec<String> = before.lines().map(str::to_owned).chain(removed_peers(pki)?).collect();
-    removed.retain(|url| after.lines().all(|peer| peer != url));
+    let mut seen: BTreeSet<String> = after.lines().map(str::to_owned).collect();
+    removed.retain(|url| seen.insert(url.clone()));
     let removed: String = removed.iter().take(MAX_REMOVED_PEERS).map(|url| format!("{url}\n")).collect();
     files::write(&pki.join(REMOVED_PEERS), &removed, files::PUBLIC)
 }
@@ -255,8 +258,13 @@ pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> R
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
     let before = noted_peers(pki)?;
     if admits_servers(pki) && before != peers {
-        note_removed(pki, &before, &peers)?;
+        let found = store.get(ALL_PEERS, Some(GetOptions::new().with_serializable())).await?;
+        let shared = found.kvs().first().and_then(|kv| kv.value_str().ok()).unwrap_or_default();
+        note_removed(pki, &format!("{before}{shared}"), &peers)?;
         files::write(&pki.join(STORE_PEERS), &peers, files::PUBLIC)?;
+        let removed: String = removed_peers(pki)?.iter().map(|url| format!("{url}\n")).collect();
+        // If the store takes no write now, the other servers or the next change make up for it.
+        drop(timeout(ASKING, store.put(ALL_PEERS, format!("{peers}{removed}"), None)).await);
     }
     let id = list.header().context("the answer has no header")?.cluster_id();
     let known = store_ids(pki)?;
