@@ -50,12 +50,14 @@ pub struct Keys {
     pub by_name: BTreeMap<String, Vec<u8>>,
 }
 
-/// What a restore takes out of the snapshot before any client sees it.
+/// What a restore changes in the snapshot, in this order, before any client sees it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct LeftOut {
+pub struct Changes {
     /// Each lease that has a key with one of these prefixes ends, with all its keys.
     pub leases_of_prefixes: Vec<String>,
-    pub keys: Vec<String>,
+    pub deleted: Vec<String>,
+    /// Keys and their values.
+    pub added: Vec<(String, Vec<u8>)>,
 }
 
 /// Options of a restore.
@@ -73,7 +75,7 @@ pub struct Restore {
     pub skip_hash_check: bool,
     /// The IDs of clusters whose members stop when they find the restored one in the place of one of theirs. The snapshot may name more.
     pub former_clusters: Vec<u64>,
-    pub left_out: LeftOut,
+    pub changes: Changes,
 }
 
 /// Why a snapshot cannot be used.
@@ -180,8 +182,12 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let delete =
         |key: &String| Write::DeleteRange(DeleteRangeRequest { key: key.clone().into(), ..Default::default() });
     let leases: BTreeSet<i64> =
-        to.left_out.leases_of_prefixes.iter().flat_map(|prefix| leases_of(&state, prefix)).collect();
-    for write in leases.into_iter().map(Write::LeaseRevoke).chain(to.left_out.keys.iter().map(delete)) {
+        to.changes.leases_of_prefixes.iter().flat_map(|prefix| leases_of(&state, prefix)).collect();
+    let put = |(key, value): &(String, Vec<u8>)| {
+        Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
+    };
+    let revokes = leases.into_iter().map(Write::LeaseRevoke);
+    for write in revokes.chain(to.changes.deleted.iter().map(delete)).chain(to.changes.added.iter().map(put)) {
         state
             .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
             .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;

@@ -353,20 +353,24 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway ip list", |addresses| addresses.contains("10.3.1.2"))?;
     a1.run("causeway kvstore snapshot save /mnt/store.snapshot")?;
     hosts.host("a4")?.run("causeway leave --force")?;
-    let restore = |before: &str, prefixes: &str| {
-        a1.run(&format!("{before}; causeway recover --snapshot /mnt/store.snapshot --force; causeway status --wait"))?;
-        let listed = a1.run(&format!("for prefix in {prefixes}; do causeway kvstore get --recursive $prefix; done"))?;
-        let keys: Vec<&str> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
-        ensure!(keys.iter().any(|key| key.starts_with("cilium/state/identities/v1/id/")), "{keys:?}");
-        ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
-        says(a1, "causeway kvstore get --recursive cilium/state/nodes/", |nodes| nodes.contains("/alpha/a1"))
-    };
-    restore("true", "cilium/ causeway/")?;
-    // A new machine cannot know that the range was given back.
-    restore(
-        "systemctl stop causeway-store; rm -r /var/lib/causeway-store/*",
-        "cilium/ causeway/v1/alpha/{nodes,ipam/requests}/",
-    )
+    let a2 = hosts.host("a2")?;
+    a2.run(&format!("$(cat /mnt/join)\n{}", add_pod("heir")))?;
+    says(a2, "causeway node list", |nodes| nodes.contains("10.3.1.0/24"))?;
+    a2.run("systemctl stop causeway-agent")?;
+    // As on a new machine, nothing but the snapshot tells of the hosts.
+    a1.run(
+        "systemctl stop causeway-{store,agent,operator}; rm -r /var/lib/causeway-store/*
+         causeway recover --snapshot /mnt/store.snapshot --force",
+    )?;
+    let listed = a1.run("for prefix in cilium/ causeway/; do causeway kvstore get --recursive $prefix; done")?;
+    let keys: Vec<&str> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
+    ensure!(keys.contains(&"cilium/state/nodes/v1/alpha/a1"), "{keys:?}");
+    ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
+    // Regression: it got its former range, and the other's pods were disconnected.
+    let added = hosts.host("a4")?.run(&format!("$(cat /mnt/join) >/dev/null 2>&1\n{}", add_pod("again")))?;
+    ensure!(!added.contains("10.3.1."), "{added}");
+    a2.run("systemctl start causeway-agent")?;
+    says(a1, "causeway kvstore get causeway/v1/alpha/ipam/nodes/a2 || true", |ranges| ranges.contains("10.3.1.0/24"))
 }
 
 /// Regression: the snapshot's node counted as back, so its newer pods were dropped. Without that node, its removal told nobody.

@@ -4,17 +4,17 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Result, bail};
-use kvstore_server::snapshot::{self, LeftOut};
+use kvstore_server::snapshot::{self, Changes};
 use model::ClusterName;
 
 /// The nodes, pods and Services that processes keep on their leases. Those that run write them again, and until then readers keep
 /// what they know. The snapshot's would bring back what has gone since, and let a node that is away seem to have no newer pods.
-pub(super) fn live_state(cluster: Option<&ClusterName>) -> LeftOut {
+pub(super) fn live_state(cluster: Option<&ClusterName>) -> Changes {
     // A node's first request for a range has a lease of its own.
     let requests = cluster.map(wire::own::ipam_requests_prefix);
-    LeftOut {
+    Changes {
         leases_of_prefixes: requests.into_iter().chain([wire::key::STATE.to_owned()]).collect(),
-        keys: Vec::new(),
+        ..Changes::default()
     }
 }
 

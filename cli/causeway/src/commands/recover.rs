@@ -2,9 +2,9 @@
 //!
 //! All checks come before the first change, and earlier data is set aside, so a run that was cut short can be repeated.
 
-mod departed;
 mod later_servers;
 mod objections;
+mod ranges;
 mod survey;
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -18,9 +18,9 @@ use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
-use self::departed::released_ranges;
 use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, losses, may_change_soon, objection, works_elsewhere, would_go_on};
+use self::ranges::reserve_ranges;
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, live_state};
 use super::host::{self, Host};
@@ -303,11 +303,13 @@ impl Recovery {
     }
 
     fn restore(&self, file: &Path) -> Result<()> {
-        let mut left_out = live_state(Some(&self.cluster));
-        if let Ok(replaced) = snapshot::keys_of_stopped(&self.data, wire::own::ROOT) {
-            left_out.keys = released_ranges(&self.cluster, &snapshot::keys(file, wire::own::ROOT)?, &replaced);
-        }
-        self.replace_data(|to| snapshot::restore(file, &Restore { left_out, ..to.clone() }).map(drop))
+        let mut changes = live_state(Some(&self.cluster));
+        reserve_ranges(
+            &self.cluster,
+            snapshot::keys(file, &wire::own::ipam_nodes_prefix(&self.cluster))?,
+            &mut changes,
+        );
+        self.replace_data(|to| snapshot::restore(file, &Restore { changes, ..to.clone() }).map(drop))
     }
 
     fn replace_data(&self, create: impl FnOnce(&Restore) -> Result<(), snapshot::SnapshotError>) -> Result<()> {
@@ -321,7 +323,11 @@ impl Recovery {
         former_clusters.dedup();
         let restored = self.data.join("restoring");
         files::remove(&restored)?;
-        create(&Restore { data_dir: restored.clone(), former_clusters, ..Restore::default() })?;
+        if let Err(error) = create(&Restore { data_dir: restored.clone(), former_clusters, ..Restore::default() }) {
+            // It may have filled the disk.
+            files::remove(&restored)?;
+            return Err(error.into());
+        }
         if let Some(aside) = bootstrap::set_data_aside(&self.data)? {
             eprintln!("the data from before is in {}; remove it when all is well", aside.display());
         }

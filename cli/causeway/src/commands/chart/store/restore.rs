@@ -83,7 +83,7 @@ impl Restore {
         files::remove(&unfinished)?;
         let to = snapshot::Restore {
             data_dir: unfinished.clone(),
-            left_out: live_state(self.cluster_name.as_ref()),
+            changes: live_state(self.cluster_name.as_ref()),
             ..Default::default()
         };
         snapshot::restore(file.path(), &to)?;

@@ -1,0 +1,17 @@
+//! Takes the names off a snapshot's ranges of addresses.
+//!
+//! A host may have left since, and another may have its range now. If the first joined again, it would get that range by its name. So
+//! the ranges are only reserved: the operator gives each to the node that uses it, and frees the rest after a lease's time.
+
+use kvstore_server::snapshot::{Changes, Keys};
+use model::{ClusterName, NodeName};
+use wire::own;
+
+/// `records` are the snapshot's keys below [`own::ipam_nodes_prefix`].
+pub(super) fn reserve_ranges(cluster: &ClusterName, records: Keys, changes: &mut Changes) {
+    for (number, (key, ranges)) in records.by_name.into_iter().enumerate() {
+        let nobody = NodeName::try_new(&format!("{number}.restored.invalid")).expect("that is a name");
+        changes.deleted.push(key);
+        changes.added.push((own::ipam_node_key(cluster, &nobody), ranges));
+    }
+}
