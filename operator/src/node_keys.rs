@@ -108,6 +108,11 @@ impl NodeKeys {
         self.own.is_empty() && self.users.is_empty()
     }
 
+    /// Whether agents may know the node although the store has nothing of it.
+    pub fn is_of_restored_store(&self) -> bool {
+        self.is_restored
+    }
+
     /// Whether the node's agent still writes to the store. It takes some seconds to find out that it does not.
     pub async fn is_agent_running(store: &dyn Backend, cluster: &ClusterName, name: &NodeName) -> Result<bool> {
         Ok(reflector::is_agent_running(store, cluster, name, reflector::AGENT_ANSWERS_WITHIN).await?)

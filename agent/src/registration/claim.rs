@@ -65,7 +65,7 @@ pub(super) fn judge(name: &NodeName, own: &Registration, holders: &[Holder], tak
             )),
             (false, Some(ip)) => Some(format!(
                 "address {ip} is held by node {} (boot id {boot_id}) for another {left} s at least: give this node its own \
-                 address, or --take-over when that one is gone",
+                 address, or start its agent with --take-over (`take-over: true` in agent.yaml) when that one is gone or has moved",
                 holder.name
             )),
             (false, None) => None,

@@ -35,6 +35,12 @@ pub(crate) struct Move {
 /// Also when a file or the host's addresses cannot be read.
 pub fn check_store_address(layout: &Layout) -> Result<()> {
     let Some(lost) = lost_address(layout)? else { return Ok(()) };
+    if crate::may_have_other_servers(layout) {
+        bail!(
+            "this server's member is at {lost}, which this host no longer has: give the host that address again, or run `causeway join \
+             ADDRESS TOKEN --server` with another server. Without one, run `causeway recover --address NEW`"
+        );
+    }
     bail!(
         "the cluster's store is at {lost}, which this host no longer has: give the host that address again, or move the \
          store with `causeway up --address NEW`"

@@ -107,6 +107,7 @@ pub(super) fn a_host_names_the_servers_that_a_copy_lacks(hosts: &Hosts) -> Resul
         .run("tar -C / -xf /mnt/early-etc.tar; causeway recover --empty --address 192.168.50.35 >/mnt/join")?;
     says(a4, "causeway status | grep ^KVStore || true", |line| line.contains("Ok"))?;
     refuses(a4, "$(cat /mnt/join)", "nothing is changed: this host's store works")?;
+    refuses(others[0], "$(cat /mnt/join)", "is a second one")?;
     a4.run("$(cat /mnt/join) --force")?;
     others.iter().try_for_each(|host| says(host, RETIRED, |reason| reason.contains("replaced by a recovery")))
 }

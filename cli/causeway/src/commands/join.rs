@@ -137,6 +137,13 @@ async fn join(args: &Args, layout: &Layout) -> Result<ExitCode> {
             eprintln!("this host belongs to cluster {} already", member.own.name);
             if !member.is_first && !layout.has_own_etcd() {
                 join_again(args, layout).await?;
+            } else if !layout.has_own_etcd() {
+                let server = &args.first_host;
+                ensure!(
+                    bootstrap::compare_stores(layout, server).await? != Some(OwnStore::Works),
+                    "nothing is changed: this server's store works, and that of {server} is a second one. On the servers of the \
+                     store that you give up, run `systemctl stop causeway-store` and `causeway join ADDRESS TOKEN --server`"
+                );
             }
             member.own
         }

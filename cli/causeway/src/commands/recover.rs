@@ -254,7 +254,8 @@ impl Recovery {
             );
         }
         eprintln!(
-            "if this machine is a copy, its original stops when it returns, and the writes since the copy are lost"
+            "if this machine is a copy, its original stops when it returns, and the writes since the copy are lost. It cannot know \
+             of servers that have joined since: if one still runs, stop this store and run `causeway join ADDRESS TOKEN --server`"
         );
         Ok(Some(Self {
             former_members: FormerMembers::with(&data, bootstrap::known_peer_urls(layout)?),

@@ -63,8 +63,9 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     let left = NodeKeys::find(&*store, &cluster, &name).await.with_context(at)?;
     // Agents keep the nodes that a restored store lacks.
     let known: Vec<Node> = socket.get(paths::NODES).await.unwrap_or_default();
+    let is_known = known.iter().any(|node| node.name == format!("{cluster}/{name}"));
     ensure!(
-        !left.is_empty() || known.iter().any(|node| node.name == format!("{cluster}/{name}")),
+        !left.is_empty() || is_known || (args.force && left.is_of_restored_store()),
         "the store has no keys of a node {cluster}/{name}: run the command on a host whose `causeway node list` shows it"
     );
     if !args.force {
