@@ -107,7 +107,9 @@ pub async fn compare_stores(layout: &Layout, server: &Address) -> Result<Option<
     let moved = only_at_host(&config, server);
     let (own, given) = tokio::join!(store_id(&config), store_id(&moved));
     let state = if own.is_some() { OwnStore::Works } else { OwnStore::IsDown };
-    Ok((given.is_some() && given != own).then_some(state))
+    // A store that does not know this host gives it no ID.
+    let is_other = if given.is_some() { given != own } else { own.is_some() && is_unknown_at(layout, server).await? };
+    Ok(is_other.then_some(state))
 }
 
 /// Points a host that has joined at the store on `server`, after [`compare_stores`].

@@ -364,7 +364,7 @@ fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     )?;
     let listed = a1.run("for prefix in cilium/ causeway/; do causeway kvstore get --recursive $prefix; done")?;
     let keys: Vec<&str> = listed.lines().filter_map(|line| line.split(' ').next()).collect();
-    ensure!(keys.contains(&"cilium/state/nodes/v1/alpha/a1"), "{keys:?}");
+    ensure!(keys.contains(&"causeway/v1/alpha/nodes/a1"), "{keys:?}");
     ensure!(!keys.iter().any(|key| key.ends_with("/a4") || key.ends_with("/10.3.1.2")), "{keys:?}");
     // Regression: it got its former range, and the other's pods were disconnected.
     let added = hosts.host("a4")?.run(&format!("$(cat /mnt/join) >/dev/null 2>&1\n{}", add_pod("again")))?;
@@ -424,7 +424,7 @@ fn an_older_copy_undoes_no_revocation(hosts: &Hosts) -> Result<()> {
     b1.run("causeway token | cmp - /mnt/token; head -1 /mnt/log | grep -f /mnt/token >/mnt/join")?;
     // Regression: the host stayed with a former store that answered.
     a1.run("iptables -I INPUT -s 192.168.50.35 -j DROP; ip link set eth0 up; systemctl start causeway-store")?;
-    hosts.host("a4")?.run("$(cat /mnt/join); grep -q 192.168.50.35 /etc/causeway/store-client.yaml")?;
+    hosts.host("a4")?.run("$(cat /mnt/join) --force; grep -q 192.168.50.35 /etc/causeway/store-client.yaml")?;
     // Regression: that went on for good, and was OK.
     a1.run("iptables -D INPUT 1")?;
     says(a1, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
