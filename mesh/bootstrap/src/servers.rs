@@ -46,8 +46,8 @@ pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
 pub(crate) use recovery::note_move;
 pub use recovery::{
-    Answering, FormerData, KnownServer, ask_hosts, ask_members, known_peer_urls, known_servers, original_server,
-    rejoin, set_data_aside, store_ids,
+    Answering, DataState, FormerData, KnownServer, ask_hosts, ask_members, known_peer_urls, known_servers,
+    original_server, rejoin, save_snapshot_of, set_data_aside, store_ids,
 };
 pub(crate) use renewal::keep_renewing;
 pub use renewal::renew_early_certificates;

@@ -65,6 +65,21 @@ pub(super) fn a_server_that_came_later_stops_the_image(hosts: &Hosts) -> Result<
     says(a1, RETIRED, |reason| reason.contains("before its cluster had other members"))
 }
 
+/// Regression: it asked only the servers that its files named, and then stopped those that its data named.
+pub(super) fn early_files_beside_later_data_stop_no_majority(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    a1.run(
+        "systemctl stop causeway-{store,join,operator,agent}; mv /etc/causeway /srv/etc; mv /var/lib/causeway/store-members /srv
+         tar -C / -xf /mnt/early-etc.tar",
+    )?;
+    wait_until("the others take a write", WITHIN, || {
+        hosts.host("a2")?.run("causeway kvstore set --key later --value 1")
+    })?;
+    refuses(a1, "causeway recover", "nothing is changed: the store works")?;
+    a1.run("rm -r /etc/causeway; mv /srv/etc /etc/causeway; systemctl start causeway-{store,join,operator,agent}")?;
+    has_voters(a1, &["a1", "a2", "a3"])
+}
+
 /// Regression: the restored store knew none of the others, so both went on.
 pub(super) fn a_restore_on_an_early_image_stops_the_others(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;

@@ -248,6 +248,7 @@ fn a_new_machine_takes_the_place_of_all_servers() {
             copies::a_host_names_the_servers_that_a_copy_lacks(hosts)
         })
         .destructive_step("a server that came later", |hosts| copies::a_server_that_came_later_stops_the_image(hosts))
+        .step("early files", copies::early_files_beside_later_data_stop_no_majority)
         .stage("the image returns", copies::an_image_from_before_there_were_servers_stops)
         .step("a removed server's image", copies::the_image_of_a_removed_server_stops)
         .step("a restore on the image", copies::a_restore_on_an_early_image_stops_the_others)

@@ -19,7 +19,7 @@ use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
 use self::later_servers::{LaterServers, later_servers};
-use self::objections::{Position, losses, may_change_soon, objection, works_elsewhere, would_go_on};
+use self::objections::{Position, has_later_writes, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::ranges::reserve_ranges;
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, live_state};
@@ -186,8 +186,10 @@ impl Recovery {
             Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
         let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
-        let LaterServers { members: later, to_call } = later_servers(layout, &cluster, &source, &data).await?;
+        let LaterServers { members: later, to_call } = later_servers(layout, &cluster, &source, &data, members).await?;
         let found = found.or_else(|| later.iter().find(|member| member.has_leader).map(works_elsewhere));
+        let is_ahead = |member: &&Answering| !matches!(source, Source::Snapshot(_)) && member.revision > kept.revision;
+        let found = found.or_else(|| later.iter().find(is_ahead).map(|member| has_later_writes(member, kept.revision)));
         if let Some(objection) = found.filter(|_| !force) {
             bail!(
                 "nothing is changed: {objection}. With --force, `causeway recover` goes on all the same; other members then stop"
@@ -245,7 +247,7 @@ impl Recovery {
         }
         let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
         let mut members = Survey::take(layout).await?.members;
-        let later = later_servers(layout, &cluster, &Source::OwnData, &data).await?;
+        let later = later_servers(layout, &cluster, &Source::OwnData, &data, &members).await?;
         members.extend(later.members);
         if let Some(Answering { host, .. }) = members.iter().find(|member| !member.is_own) {
             bail!(

@@ -53,6 +53,8 @@ pub struct StoredMember {
     pub log_end: LogEnd,
     /// Their names. One that has never started has an empty one.
     pub other_members: Vec<String>,
+    /// Those of all members.
+    pub peer_urls: Vec<String>,
     pub is_removed: bool,
     /// It would lead without any other member.
     pub is_only_voter: bool,
@@ -185,6 +187,7 @@ pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
         revision: state.store.revision(),
         log_end: LogEnd { term: state.applied_term, index: state.applied },
         other_members: others.map(|member| member.name.clone()).collect(),
+        peer_urls: state.members.rows.iter().flat_map(|member| member.peer_urls.clone()).collect(),
         is_only_voter: state.members.voters().all(|voter| voter == state.member),
         is_removed: state.members.removed.contains(&state.member),
     })

@@ -53,6 +53,22 @@ pub struct Answering {
     pub knows_this_server: bool,
     /// How many members of its store vote.
     pub voters: usize,
+    /// The addresses of its store's members.
+    pub member_hosts: Vec<IpAddr>,
+    /// What it says of its own data.
+    pub data: DataState,
+}
+
+/// What a running member knows of its data.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub enum DataState {
+    /// It knows of no fault.
+    #[default]
+    Sound,
+    /// It has the data only until it stops.
+    OnlyInMemory,
+    /// The alarm CORRUPT names it.
+    Differs,
 }
 
 impl Answering {
@@ -147,7 +163,10 @@ async fn ask(layout: &Layout, hosts: BTreeSet<String>) -> Result<Vec<Answering>>
             let knows_this_server = list.members().iter().any(|member| own_member.is(member));
             let (cluster_id, revision) = (status.header()?.cluster_id(), status.header()?.revision());
             let voters = list.members().iter().filter(|member| !member.is_learner()).count();
+            let peer_urls = list.members().iter().flat_map(Member::peer_urls);
             Some(Answering {
+                member_hosts: peer_urls.filter_map(|url| host_of(url).parse().ok()).collect(),
+                data: data_state(&status),
                 host,
                 is_own,
                 cluster_id,
@@ -161,6 +180,32 @@ async fn ask(layout: &Layout, hosts: BTreeSet<String>) -> Result<Vec<Answering>>
     let mut answers: Vec<Answering> = asking.join_all().await.into_iter().flatten().flatten().collect();
     answers.sort_by(|a, b| a.host.cmp(&b.host));
     Ok(answers)
+}
+
+fn data_state(status: &etcd_client::StatusResponse) -> DataState {
+    let alarm = format!("memberID:{} alarm:CORRUPT", status.header().map_or(0, ResponseHeader::member_id));
+    if status.errors().iter().any(|error| error.contains("has lost its files")) {
+        DataState::OnlyInMemory
+    } else if status.errors().iter().any(|error| error.trim() == alarm) {
+        DataState::Differs
+    } else {
+        DataState::Sound
+    }
+}
+
+/// Writes a snapshot of the member on `host`, also of one that has no leader.
+///
+/// # Errors
+///
+/// When the member stops answering, or `to` fails.
+pub async fn save_snapshot_of(layout: &Layout, host: &str, mut to: impl std::io::Write) -> Result<()> {
+    let mut member = kvstore::member_client(&only_at(&admin_config(layout)?, host)).await?;
+    let silent = "the member does not answer";
+    let mut parts = timeout(STORE_TIMEOUT, member.snapshot()).await.context(silent)??;
+    while let Some(part) = timeout(STORE_TIMEOUT, parts.message()).await.context(silent)?? {
+        to.write_all(part.blob())?;
+    }
+    Ok(())
 }
 
 /// The peer URLs of all members that this server has heard of. Its own is among them, for the machine that it may replace.
@@ -319,12 +364,13 @@ pub async fn rejoin(
         && list.members().iter().any(|member| member.peer_urls().contains(&url))
     {
         // After a recovery here, the other store still lists this server, and its member would stop that store.
-        let store_id = match store_id {
-            Some(stored) => Some(stored),
-            None => ask_members(layout).await?.iter().find(|it| it.is_own).map(|own| own.cluster_id),
+        let running = match store_id {
+            Some(_) => None,
+            None => ask_members(layout).await?.into_iter().find(|it| it.is_own),
         };
+        let store_id = store_id.or(running.as_ref().map(|own| own.cluster_id));
         let silent = "nothing is changed: this server's member runs but does not answer. Run `systemctl stop causeway-store` first";
-        if Some(store_id.context(silent)?) == cluster_id {
+        if Some(store_id.context(silent)?) == cluster_id && running.is_none_or(|own| own.data == DataState::Sound) {
             return Ok(false);
         }
     }

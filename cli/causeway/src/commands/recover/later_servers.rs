@@ -1,6 +1,6 @@
-//! Finds the hosts that have become servers since this one's files were copied. Its data names them as hosts.
+//! Finds the hosts that have become servers since this one's files were copied. Its data names them as hosts, or as members.
 
-use std::net::IpAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use anyhow::{Result, bail};
@@ -11,7 +11,6 @@ use wire::own;
 
 use super::Source;
 
-#[derive(Default)]
 pub(super) struct LaterServers {
     pub(super) members: Vec<Answering>,
     /// Hosts that may have a member which does not run now, and that would not find this server.
@@ -25,6 +24,7 @@ pub(super) async fn later_servers(
     cluster: &ClusterName,
     source: &Source,
     data: &Path,
+    answering: &[Answering],
 ) -> Result<LaterServers> {
     let has_moved = bootstrap::lost_address(layout)?.is_some();
     let prefix = own::nodes_prefix(cluster);
@@ -32,10 +32,17 @@ pub(super) async fn later_servers(
         Source::Snapshot(file) => snapshot::keys(file, &prefix)?,
         // Data that cannot be read names nobody.
         Source::OwnData | Source::Nothing if has_moved => snapshot::keys_of_stopped(data, &prefix).unwrap_or_default(),
-        Source::OwnData | Source::Nothing => return Ok(LaterServers::default()),
+        Source::OwnData | Source::Nothing => snapshot::Keys::default(),
     };
     let registrations = hosts.by_name.values().filter_map(|value| own::decode_registration(value));
-    let addresses: Vec<IpAddr> = registrations.flat_map(|registration| registration.addresses).collect();
+    let mut addresses: Vec<IpAddr> = registrations.flat_map(|registration| registration.addresses).collect();
+    // The recovery stops the members that the data names, whatever the files know of them.
+    addresses.extend(answering.iter().flat_map(|member| member.member_hosts.clone()));
+    let stored = tokio::task::block_in_place(|| kvstore_server::inspect(data)).map(|stored| stored.peer_urls);
+    let address_of = |url: &String| url.split_once("://")?.1.parse::<SocketAddr>().ok();
+    addresses.extend(stored.unwrap_or_default().iter().filter_map(address_of).map(|address| address.ip()));
+    addresses.sort_unstable();
+    addresses.dedup();
     let mut members = bootstrap::ask_hosts(layout, &addresses).await?;
     members.retain(|member| !member.is_own);
     if let Some(Answering { host, .. }) = members.first()

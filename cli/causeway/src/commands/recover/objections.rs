@@ -54,10 +54,13 @@ pub(super) fn objection(survey: &Survey, own: Option<Position>) -> Option<String
     let own = own?;
     let later = others().filter(|member| own.is_behind(&survey.position_of(member)));
     let furthest = later.max_by_key(|member| (survey.log_ends.get(&member.host), member.revision))?;
-    Some(format!(
-        "the member at {} has revision {}, and later writes than this one with revision {}: run the command there",
-        furthest.host, furthest.revision, own.revision
-    ))
+    Some(has_later_writes(furthest, own.revision))
+}
+
+pub(super) fn has_later_writes(Answering { host, revision, .. }: &Answering, own_revision: i64) -> String {
+    format!(
+        "the member at {host} has revision {revision}, and later writes than this one with revision {own_revision}: run the command there"
+    )
 }
 
 pub(super) fn works_elsewhere(working: &Answering) -> String {
@@ -86,6 +89,8 @@ mod tests {
 
     fn member(host: &str, revision: i64, has_leader: bool) -> Answering {
         Answering {
+            member_hosts: Vec::new(),
+            data: bootstrap::DataState::Sound,
             host: host.to_owned(),
             is_own: host == "own",
             cluster_id: 7,

@@ -83,6 +83,8 @@ fn answering(host: String, view: &View, knows_this_server: bool) -> Answering {
         has_leader: view.leader != 0,
         knows_this_server,
         voters: view.voters(),
+        member_hosts: Vec::new(),
+        data: bootstrap::DataState::Sound,
     }
 }
 
