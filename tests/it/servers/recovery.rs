@@ -336,6 +336,7 @@ fn an_only_server_comes_back_on_another_machine() {
         .stage("a cluster", begin)
         .destructive_step("a host that has left", |hosts| a_host_that_has_left_stays_out(hosts))
         .destructive_step("a host that is away", |hosts| a_host_that_is_away_stays_until_it_is_removed(hosts))
+        .destructive_step("damaged files", |hosts| a_recovery_goes_on_from_memory(hosts))
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .destructive_step("a copy from before servers", |hosts| {
             a_copy_from_before_there_were_servers_undoes_no_revocation(hosts)
@@ -392,6 +393,19 @@ fn a_host_that_is_away_stays_until_it_is_removed(hosts: &Hosts) -> Result<()> {
     // What tells later readers of the removal does not hold the name.
     a4.run("systemctl start causeway-agent")?;
     says(a1, "causeway node list", |nodes| nodes.contains("/a4"))
+}
+
+/// Regression: `recover` and `token --server` stopped the member, whose memory had the only whole copy.
+fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    a1.run("causeway kvstore set --key k --value first; printf damage | dd of=$(ls /var/lib/causeway-store/wal/*.wal | head -1) conv=notrunc")?;
+    a1.run("causeway recover")?;
+    has_value(a1, "first")?;
+    a1.run("causeway kvstore set --key k --value second; rm /var/lib/causeway-store/checkpoints/*")?;
+    says(a1, "causeway status --brief || true", |brief| brief.contains("has lost its files"))?;
+    refuses(a1, "causeway token --server", "nothing is changed: the store would restart")?;
+    a1.run("causeway recover; test ! -e /var/lib/causeway-store.rescued")?;
+    has_value(a1, "second")
 }
 
 /// Regression: the snapshot had the revocation under a key that the copy lacks.

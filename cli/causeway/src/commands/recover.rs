@@ -5,6 +5,7 @@
 mod later_servers;
 mod objections;
 mod ranges;
+mod rescue;
 mod survey;
 
 use std::net::{IpAddr, Ipv4Addr};
@@ -13,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
+use bootstrap::{Answering, DataState, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
@@ -74,6 +75,8 @@ pub(super) struct Recovery {
     former_hosts: Vec<IpAddr>,
     cluster: ClusterName,
     replaces_working_store: bool,
+    /// This server's member, if it runs.
+    running: Option<Answering>,
 }
 
 pub(crate) async fn run(args: Args) -> Result<ExitCode> {
@@ -100,7 +103,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     }
     let must_wait = recovery.replaces_working_store;
     let was_retired = kvstore_server::is_retired(&recovery.data);
-    recovery.carry_out()?;
+    recovery.carry_out(&layout).await?;
     if was_retired {
         // They may have forgotten the address of a member that was removed.
         tokio::task::block_in_place(|| bootstrap::restart(bootstrap::of_server(&layout)))?;
@@ -231,6 +234,7 @@ impl Recovery {
             former_hosts: to_call,
             cluster,
             replaces_working_store,
+            running: members.iter().find(|member| member.is_own).cloned(),
         })
     }
 
@@ -268,12 +272,36 @@ impl Recovery {
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
             cluster,
             replaces_working_store: false,
+            running: None,
         }))
     }
 
     /// Leaves the store stopped, unless it fails.
-    pub(super) fn carry_out(self) -> Result<()> {
-        self.change_data()?;
+    pub(super) async fn carry_out(mut self, layout: &Layout) -> Result<()> {
+        let rescued = match (&self.source, &self.running) {
+            (Source::OwnData, Some(own)) => rescue::save(layout, own, &self.data).await?,
+            _ => None,
+        };
+        let has_lost_files = self.running.as_ref().is_some_and(|own| own.data == DataState::OnlyInMemory);
+        match rescued {
+            None => self.change_data()?,
+            Some(file) => {
+                // What is left of lost files may load, and lack the end of the log.
+                let is_unusable = |error: &anyhow::Error| error.downcast_ref().is_some_and(RecoverError::is_damage);
+                let from_files = if has_lost_files { None } else { Some(self.change_data()) };
+                match from_files {
+                    Some(done) if !done.as_ref().is_err_and(is_unusable) => {
+                        done.with_context(|| format!("the member's data is also in {}", file.display()))?;
+                    }
+                    _ => {
+                        eprintln!("the member's files cannot be used, so the store goes on from what it had in memory");
+                        self.source = Source::Snapshot(file.clone());
+                        self.change_data().with_context(|| format!("the member's data is in {}", file.display()))?;
+                    }
+                }
+                files::remove(&file)?;
+            }
+        }
         eprintln!(
             "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
              --server`, with the token of `causeway token --server`"
@@ -282,7 +310,7 @@ impl Recovery {
     }
 
     /// The same without a word of other servers.
-    pub(super) fn change_data(self) -> Result<()> {
+    pub(super) fn change_data(&self) -> Result<()> {
         tokio::task::block_in_place(|| {
             // The snapshot's hosts are not restored, so a second run on the new data could not tell them.
             bootstrap::note_former_hosts(&self.pki, &self.former_hosts)?;

@@ -149,14 +149,17 @@ async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::Mem
     Some(kvstore::member_states(&config, within).await)
 }
 
-/// What is wrong with voters of the store. Whoever restarts servers one by one must not go on meanwhile.
+/// What is wrong with voters of the store, and with this server's member. Whoever restarts servers one by one must not go on meanwhile.
 async fn ill_voters(args: &Args) -> Option<String> {
     if let Some(fault) = server_fault() {
         return Some(format!("store members: {fault}"));
     }
     let members = member_states(args, VOTERS_WITHIN).await?;
-    let ill: Vec<String> =
-        members.iter().filter(|it| !it.is_learner && !it.is_well()).map(ToString::to_string).collect();
+    let own = bootstrap::member_name(&bootstrap::Layout::default()).ok().flatten();
+    let counts = |member: &&kvstore::MemberState| {
+        !member.is_learner || own.as_ref().is_some_and(|own| own.as_str() == member.name)
+    };
+    let ill: Vec<String> = members.iter().filter(counts).filter(|it| !it.is_well()).map(ToString::to_string).collect();
     (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
 }
 

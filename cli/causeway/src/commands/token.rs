@@ -42,6 +42,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     }
     let token = match (args.server, args.renew) {
         (true, renew) => {
+            if !bootstrap::may_have_other_servers(&layout) && layout.store().exists() {
+                check_store_can_restart(&layout).await?;
+            }
             let (token, has_new_options) = bootstrap::admit_servers(&layout, &host::node_name(&layout)?, renew)?;
             if has_new_options {
                 eprintln!("the store restarts, to listen for further members at TCP 2380");
@@ -60,4 +63,14 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     }
     print(&format!("{token}\n"))?;
     Ok(ExitCode::SUCCESS)
+}
+
+async fn check_store_can_restart(layout: &bootstrap::Layout) -> Result<()> {
+    // Faults of this host's files are told by what follows.
+    let members = bootstrap::ask_members(layout).await.unwrap_or_default();
+    anyhow::ensure!(
+        !members.iter().any(|member| member.is_own && member.data == bootstrap::DataState::OnlyInMemory),
+        "nothing is changed: the store would restart, and its member has lost its files. Run `causeway recover` first"
+    );
+    Ok(())
 }

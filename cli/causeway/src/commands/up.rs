@@ -56,7 +56,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         is_only_member: args.force_new_cluster || args.address.is_none() || is_only_member(&layout),
     };
     if args.force_new_cluster {
-        Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out()?;
+        Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out(&layout).await?;
     } else if let Some(moving) = Recovery::of_move(&layout, &options).await? {
         match moving.change_data() {
             Err(error) if matches!(error.downcast_ref(), Some(RecoverError::Locked(_))) => eprintln!(
