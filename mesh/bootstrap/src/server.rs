@@ -220,7 +220,7 @@ impl Server {
         }
         self.limiter.clear_failures(peer);
         if names_members {
-            tracing::info!(%peer, ?former, "a host names the members of its former store");
+            tracing::info!(%peer, members = former.len(), "a host names the members of its former store");
             return match servers::note_former_hosts(&self.pki, &former) {
                 Ok(()) => json(StatusCode::OK, &()),
                 Err(error) => refuse(StatusCode::INTERNAL_SERVER_ERROR, &format!("{error:#}")),
