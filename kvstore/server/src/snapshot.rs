@@ -142,7 +142,7 @@ fn each_key(state: &State, prefix: &str, mut visit: impl FnMut(&[u8], &[u8], i64
         if !key.starts_with(prefix.as_bytes()) {
             return ControlFlow::Break(());
         }
-        visit(&key, &kv.value[..], kv.lease);
+        visit(&key, kv.value, kv.lease);
         ControlFlow::Continue(())
     });
 }
