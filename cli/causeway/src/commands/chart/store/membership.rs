@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use bootstrap::Promotion;
-use etcd_client::{GetOptions, MemberAddOptions};
+use etcd_client::{GetOptions, MemberAddOptions, ResponseHeader};
 use kvstore::{Address, EtcdConfig, HostAlias};
 
 use super::record::{Member, Members, Role};
@@ -70,11 +70,14 @@ async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, membe
         tracing::warn!("cannot promote a member yet: {error:#}");
     }
     let list = store.member_list().await.context("list the members")?;
+    let store_id = list.header().map(ResponseHeader::cluster_id);
     // A member gets its name when it has caught up.
     for listed in list.members().iter().filter(|listed| !listed.name().is_empty()) {
         let role = if listed.is_learner() { Role::Learner } else { Role::Voter };
         for member in members.values_mut().filter(|it| it.id == Some(listed.id())) {
             member.role = Some(role);
+            member.store_id = store_id;
+            member.replaces.clear();
             member.peer_port = listed.peer_urls().first().and_then(|url| port_of(url));
         }
     }

@@ -81,7 +81,9 @@ impl Plan<'_> {
         let (name, member) = self.members.iter().find(|(name, it)| is_offered(it) && self.nodes.contains_key(*name))?;
         let (name, founder) = self.new_member(name, Origin::OwnDisk);
         let snapshot = (member.snapshot == Some(Snapshot::Staged)).then_some(Snapshot::Accepted);
-        Some([(name, Member { snapshot, ..founder })].into())
+        let stores = self.members.values().flat_map(|member| member.store_id.iter().chain(&member.replaces));
+        let stores: BTreeSet<u64> = stores.copied().collect();
+        Some([(name, Member { snapshot, replaces: stores.into_iter().collect(), ..founder })].into())
     }
 
     /// Whether the values leave no node for a member. The members then stay where they are.

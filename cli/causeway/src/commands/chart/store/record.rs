@@ -30,6 +30,12 @@ pub(super) struct Member {
     pub(super) origin: Origin,
     /// The ID in the store, once it has been added there.
     pub(super) id: Option<u64>,
+    /// The ID of its store, once it has been seen running. 0.3.0 recorded none.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(super) store_id: Option<u64>,
+    /// For a founder with a snapshot: the stores whose place it takes. The snapshot may be older than they are.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub(super) replaces: Vec<u64>,
     /// `None` until it has been seen running.
     pub(super) role: Option<Role>,
     /// From its pod.

@@ -194,7 +194,7 @@ impl Serve {
         // Once it is moved, a run that was cut short finds it as the node's own data.
         let takes_staged = own.snapshot == Some(Snapshot::Accepted) && staged.exists();
         let may_keep = own.origin == Origin::OwnDisk && !takes_staged;
-        let keeps = may_keep && go_on_alone(data).with_context(|| format!("go on from {}", data.display()))?;
+        let keeps = may_keep && go_on_alone(data, &own.replaces).with_context(|| format!("go on from {}", data.display()))?;
         if !keeps && data.exists() {
             eprintln!(
                 "warning: the data in {} is of an earlier member, so it moves to {}",
@@ -206,7 +206,8 @@ impl Serve {
         }
         if takes_staged {
             // Members that do not hear of the restore from the API server then stop when they call this one.
-            let replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
+            let mut replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
+            replaced.extend(&own.replaces);
             kvstore_server::force_new_cluster(&staged, &replaced)
                 .context("name the store that the snapshot replaces")?;
             fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
@@ -273,10 +274,10 @@ async fn stop(mut store: Child) -> Result<ExitCode> {
 }
 
 /// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.
-fn go_on_alone(data: &Path) -> Result<bool, RecoverError> {
+fn go_on_alone(data: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
     match kvstore_server::inspect(data) {
         Err(RecoverError::NothingToKeep) => Ok(false),
         Ok(stored) if stored.is_removed => Ok(false),
-        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data, &[])).map(|()| true),
+        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data, replaced)).map(|()| true),
     }
 }

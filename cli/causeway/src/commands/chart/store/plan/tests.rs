@@ -38,7 +38,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
             let snapshot = has("restored").then_some(Snapshot::InPlace);
-            members.insert(name.to_owned(), Member { role, loss, origin, snapshot, ..Member::default() });
+            members.insert(name.to_owned(), Member { role, loss, origin, snapshot, store_id: role.map(|_| 7), ..Member::default() });
         }
         let disk = |(_, revision): (_, &str)| Disk {
             store_id: if has("recovered") { 8 } else { 7 },
@@ -259,6 +259,9 @@ fn an_autoscaler_takes_a_node_without_a_cordon() {
 #[test]
 fn a_restored_member_founds_the_cluster_anew() {
     check(&[(3, "a voter, b voter restored, c voter", "b="), (3, "a voter, b voter restored deleted, c voter", "ac")]);
+    // Regression: the others called it for a store that its snapshot did not name, so it stopped, and counted as lost.
+    let founder = with_plan(3, "a voter, b voter restored, c voter", |plan| plan.restored()).unwrap();
+    assert_eq!(founder["b"].replaces, [7]);
 }
 
 /// Regression: when their pods were deleted, all counted as lost, and an empty store began on the free node.
