@@ -160,6 +160,7 @@ impl Driver {
         // Checked after each write: a fast client could fill the remaining space before the next tick.
         self.check_disk_space(locked);
         more |= locked.core.run_background_work();
+        self.rewrite_files(locked).map_err(disk)?;
         more |= self.advance_copies(locked).map_err(disk)?;
         Ok(more || locked.core.stopped().is_some())
     }
@@ -260,6 +261,16 @@ impl Driver {
         Ok(())
     }
 
+    /// Makes the present segments and checkpoint needless, if that is asked for.
+    fn rewrite_files(&mut self, locked: &mut MutexGuard<'_, LockedCore>) -> Result<(), DiskError> {
+        let Some(waiting) = locked.rewrite.take_if(|_| self.checkpoints.is_idle()) else { return Ok(()) };
+        match MutexGuard::unlocked(locked, || self.wal.seal()) {
+            Ok(()) => self.checkpoints.begin(&mut locked.core, Some(waiting)),
+            Err(error) if error.is_full() => Ok(()),
+            Err(error) => Err(error),
+        }
+    }
+
     /// Continues the checkpoint by a few frames, and starts the next snapshot. Returns true if there is more to do at
     /// once.
     fn advance_copies(&mut self, locked: &mut LockedCore) -> Result<bool, DiskError> {
@@ -275,7 +286,7 @@ impl Driver {
             return Ok(self.checkpoints.send_next_frame(&mut locked.core));
         }
         if self.checkpoints.is_due(now, locked.core.state(), &self.wal) {
-            self.checkpoints.begin(&mut locked.core)?;
+            self.checkpoints.begin(&mut locked.core, None)?;
         }
         Ok(self.checkpoints.is_writing())
     }

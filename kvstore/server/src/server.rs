@@ -5,6 +5,7 @@ mod forced;
 mod lost_files;
 mod new_member;
 mod peers;
+mod scrub;
 mod tls;
 
 use std::{
@@ -83,6 +84,7 @@ pub struct Server {
     workers: Workers,
     backups: Option<Schedule>,
     _files: lost_files::Watcher,
+    _scrubber: scrub::Scrubber,
     urls: Vec<String>,
     shared: Arc<SharedState>,
 }
@@ -181,6 +183,8 @@ impl Server {
         let segments = recovered.wal.needed_segments();
         let driver = Driver::new(recovered, config.auto_compaction.clone(), shared.clone());
         let handle = driver.handle();
+        let scrubber = scrub::Scrubber::start(Arc::new(RealFiles), &config.data_dir, segments.clone(), handle.clone());
+        let scrubber = scrubber.map_err(StartError::Thread)?;
         let files =
             lost_files::Watcher::start(&config.data_dir, segments, handle.clone()).map_err(StartError::Thread)?;
         let allowed_names = config.replication.tls.iter().flat_map(|tls| tls.allowed_common_names.clone()).collect();
@@ -213,6 +217,7 @@ impl Server {
             workers,
             backups: None,
             _files: files,
+            _scrubber: scrubber,
             urls,
             shared,
         };

@@ -139,6 +139,26 @@ impl Checkpoint {
         // The previous process may have died between renaming a file and syncing the directory, and we rely on what we
         // read.
         files.sync_dir(dir).map_err(DiskError::io("sync", dir))?;
+        Self::newest_of(files, dir, &names)
+    }
+
+    /// Reads the newest checkpoint to its end, or until another has replaced it. `pace` is told the size of each frame, and may wait.
+    ///
+    /// # Errors
+    /// The first that the next start would have with its frames.
+    pub(crate) fn verify(files: &SharedFiles, dir: &Path, pace: &dyn Fn(usize)) -> Result<(), DiskError> {
+        let names = files.list(dir).map_err(DiskError::io("list", dir))?;
+        let Some(mut checkpoint) = Self::newest_of(files, dir, &names)? else { return Ok(()) };
+        // A removed file takes its room for as long as it is open.
+        while files.mode(&checkpoint.path).is_ok()
+            && let Some(frame) = checkpoint.next_frame()?
+        {
+            pace(frame.len());
+        }
+        Ok(())
+    }
+
+    fn newest_of(files: &SharedFiles, dir: &Path, names: &[String]) -> Result<Option<Self>, DiskError> {
         let Some(newest) = names.iter().filter_map(|name| index_of(name)).max() else { return Ok(None) };
         let path = dir.join(file_name(newest));
         let file = files.open(&path, Mode::Read).map_err(DiskError::io("open", &path))?;

@@ -114,6 +114,15 @@ impl DiskError {
         Self::Damaged { path: path.to_owned(), offset, what: what.into() }
     }
 
+    /// Whether a file is there, but does not give back what was written.
+    pub(crate) fn is_of_contents(&self) -> bool {
+        match self {
+            Self::Io { source, .. } => source.raw_os_error() == Some(nix::libc::EIO),
+            Self::Damaged { .. } | Self::UnknownVersion { .. } => true,
+            _ => false,
+        }
+    }
+
     /// Whether the disk is full. An operator can fix that by freeing space.
     pub(crate) fn is_full(&self) -> bool {
         matches!(self, Self::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull)

@@ -15,7 +15,7 @@
 //! - A segment's header says where the one before it ended and which batch comes next: a log that lost its tail, or a
 //!   segment in its middle, does not read as a shorter log.
 //!
-//! Deliberately absent: compression, an index, and reads while running. The log is read once, at the start.
+//! Deliberately absent: compression and an index. Entries are read once, at the start; later only their checksums are.
 
 mod active;
 mod batch;
@@ -25,6 +25,7 @@ mod options;
 mod record;
 mod replay;
 mod segment;
+mod verify;
 
 use std::path::{Path, PathBuf};
 
@@ -37,6 +38,7 @@ use super::{DiskError, Identity};
 use active::Active;
 use batch::Batch;
 use housekeeping::{Housekeeping, Spare};
+use needed::Extent;
 use segment::{Header, SegmentName};
 
 /// An entry of raft's log.
@@ -112,7 +114,7 @@ impl Wal {
             dir,
             options,
             sealed: Vec::new(),
-            needed: NeededSegments::new(header.sequence..=header.sequence),
+            needed: NeededSegments::new(extent(&active, 0)),
             active,
             batch,
             housekeeping,
@@ -143,7 +145,7 @@ impl Wal {
             files,
             dir: dir.to_owned(),
             options,
-            needed: NeededSegments::new(sequences(&active, read.sealed.len())),
+            needed: NeededSegments::new(extent(&active, read.sealed.len())),
             sealed: read.sealed.into_iter().map(|(path, last_index)| Sealed { path, last_index }).collect(),
             active,
             batch: Batch::new(read.replay.identity, read.next_batch),
@@ -217,6 +219,15 @@ impl Wal {
         self.guarded(|wal| wal.roll(needed, spare))
     }
 
+    /// Begins a new segment, so that the active one can be released.
+    ///
+    /// # Errors
+    /// As [`Wal::make_room`].
+    pub(crate) fn seal(&mut self) -> Result<(), DiskError> {
+        let spare = self.housekeeping.take(self.options.segment_bytes)?;
+        self.guarded(|wal| wal.roll(0, spare))
+    }
+
     /// Whether the next segment is ready.
     pub(crate) fn has_spare(&mut self) -> bool {
         self.housekeeping.has_spare()
@@ -236,7 +247,7 @@ impl Wal {
     pub(crate) fn release(&mut self, index: u64) -> Result<(), DiskError> {
         self.guarded(|wal| {
             let free = wal.sealed.iter().take_while(|segment| segment.last_index <= index).count();
-            wal.needed.set(sequences(&wal.active, wal.sealed.len() - free));
+            wal.needed.set(extent(&wal.active, wal.sealed.len() - free));
             wal.housekeeping.release(wal.sealed.drain(..free).map(|segment| segment.path));
             Ok(())
         })
@@ -285,6 +296,7 @@ impl Wal {
             let spare = self.housekeeping.take(self.capacity_for(needed))?;
             self.roll(needed, spare)?;
         }
+        self.needed.set(Extent { zeros_from: self.active.end + needed, ..extent(&self.active, self.sealed.len()) });
         let Active { file, path, header, end, last_index } = &mut self.active;
         let bytes = self.batch.seal(header.seed());
         file.write_at(bytes, *end).map_err(DiskError::io("write", path))?;
@@ -293,6 +305,7 @@ impl Wal {
         }
         *end += needed;
         *last_index = (*last_index).max(self.batch.last_index());
+        self.needed.set(extent(&self.active, self.sealed.len()));
         self.vote = self.next_vote.take().or(self.vote);
         self.batch.begin_next();
         self.run_housekeeping();
@@ -307,7 +320,7 @@ impl Wal {
         let next = Active::begin(&self.files, &self.dir, spare, header)?;
         let full = std::mem::replace(&mut self.active, next);
         self.sealed.push(Sealed { path: full.path, last_index: full.last_index });
-        self.needed.set(sequences(&self.active, self.sealed.len()));
+        self.needed.set(extent(&self.active, self.sealed.len()));
         Ok(())
     }
 
@@ -330,7 +343,8 @@ impl Wal {
     }
 }
 
-/// The numbers of the active segment and of so many before it.
-fn sequences(active: &Active, sealed: usize) -> std::ops::RangeInclusive<u64> {
-    active.header.sequence - sealed as u64..=active.header.sequence
+/// That of the active segment and of so many before it.
+fn extent(active: &Active, sealed: usize) -> Extent {
+    let sequences = active.header.sequence - sealed as u64..=active.header.sequence;
+    Extent { sequences, whole_until: active.end, zeros_from: active.end }
 }

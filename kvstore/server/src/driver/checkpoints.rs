@@ -7,6 +7,8 @@ use std::{
     time::{Duration, Instant},
 };
 
+use tokio::sync::oneshot;
+
 use super::SnapshotInbox;
 use crate::{
     core::{Core, state::State},
@@ -49,6 +51,8 @@ struct InProgress {
     /// A part that did not fit into the full channel.
     waiting: Option<Part>,
     thread: Option<JoinHandle<Result<(), DiskError>>>,
+    /// It is dropped with the rest, which tells its receiver of the end.
+    _awaited_by: Option<oneshot::Sender<()>>,
 }
 
 /// Result of a checkpoint.
@@ -94,6 +98,10 @@ impl Checkpoints {
         self.not_before.is_some()
     }
 
+    pub(super) fn is_idle(&self) -> bool {
+        self.writing.is_none()
+    }
+
     /// Whether frames remain to be sent to the thread.
     pub(super) fn is_writing(&self) -> bool {
         self.writing.as_ref().is_some_and(|writing| writing.parts.is_some())
@@ -103,7 +111,7 @@ impl Checkpoints {
     ///
     /// # Errors
     /// When the disk fails. A full disk is reported by [`finished`](Self::finished).
-    pub(super) fn begin(&mut self, core: &mut Core) -> Result<(), DiskError> {
+    pub(super) fn begin(&mut self, core: &mut Core, awaited_by: Option<oneshot::Sender<()>>) -> Result<(), DiskError> {
         if self.writing.is_some() {
             return Ok(());
         }
@@ -115,7 +123,13 @@ impl Checkpoints {
             .spawn(move || write(CheckpointWriter::create(files, &dir, identity, index, term)?, &taken))
             .map_err(DiskError::io("start a thread to write", self.dir.checkpoints()))?;
         tracing::debug!(index, "a checkpoint begins");
-        self.writing = Some(InProgress { index, parts: Some(parts), waiting: None, thread: Some(thread) });
+        self.writing = Some(InProgress {
+            index,
+            parts: Some(parts),
+            waiting: None,
+            thread: Some(thread),
+            _awaited_by: awaited_by,
+        });
         Ok(())
     }
 

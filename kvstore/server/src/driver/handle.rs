@@ -83,6 +83,20 @@ impl Handle {
         self.shared_core.wake_driver(locked);
     }
 
+    pub(crate) fn has_lost_files(&self) -> bool {
+        self.shared_core.lock().core.has_lost_files()
+    }
+
+    /// Has the log begin a new segment, and the state written to a checkpoint. Returns when that has ended, well or not.
+    pub(crate) fn rewrite_files(&self) {
+        let (waiting, ended) = oneshot::channel();
+        let mut locked = self.shared_core.lock();
+        locked.rewrite = (!locked.stopping).then_some(waiting);
+        self.shared_core.wake_driver(locked);
+        // Nothing is sent.
+        ended.blocking_recv().ok();
+    }
+
     /// False while the only voter has not applied all of its log. With other voters nobody can tell when that will be.
     pub(crate) fn has_started(&self) -> bool {
         let core = &self.shared_core.lock().core;

@@ -47,6 +47,8 @@ pub(crate) struct LockedCore {
     pub(super) snapshots: Vec<PartSender>,
     /// A snapshot of the leader, and who waits until it is installed.
     pub(super) received: Option<(Received, oneshot::Sender<()>)>,
+    /// Who waits until the files are written anew.
+    pub(super) rewrite: Option<oneshot::Sender<()>>,
     /// The way to other members, and the [`Counts::member_lists`](crate::core::Counts) that it knows.
     peers: Option<(mpsc::UnboundedSender<ToPeers>, Option<u64>)>,
     pub(super) stopping: bool,
@@ -86,6 +88,7 @@ impl SharedCore {
             streams: HashMap::new(),
             snapshots: Vec::new(),
             received: None,
+            rewrite: None,
             peers: None,
             stopping: false,
             has_panicked: false,
@@ -320,6 +323,7 @@ impl LockedCore {
         }
         self.snapshots.clear();
         self.received = None;
+        self.rewrite = None;
         self.streams.drain().for_each(|(_, (outbox, _))| outbox.fail(Failure::Stopped));
     }
 }

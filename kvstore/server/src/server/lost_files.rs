@@ -14,7 +14,9 @@ use std::{
 
 use crate::{disk::NeededSegments, driver::Handle};
 
-const EVERY: Duration = Duration::from_millis(500);
+pub(super) const EVERY: Duration = Duration::from_millis(500);
+/// Two looks, and the time of a third to spare.
+pub(super) const NOTICED_WITHIN: Duration = EVERY.saturating_mul(3);
 
 /// Dropping it ends the thread.
 pub(super) struct Watcher {

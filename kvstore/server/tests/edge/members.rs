@@ -1,6 +1,7 @@
 //! Several members, with real sockets and disks. The simulation covers faults at odd moments; this covers the ways between.
 
 mod cluster;
+mod files;
 mod recovery;
 
 use std::path::PathBuf;

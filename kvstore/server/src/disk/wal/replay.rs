@@ -45,10 +45,10 @@ pub(super) struct Read {
 
 /// A segment that was found.
 #[derive(Debug)]
-struct SegmentFile {
-    path: PathBuf,
-    file: Box<dyn DiskFile>,
-    header: Header,
+pub(super) struct SegmentFile {
+    pub(super) path: PathBuf,
+    pub(super) file: Box<dyn DiskFile>,
+    pub(super) header: Header,
 }
 
 /// Result of reading a segment.
@@ -183,7 +183,7 @@ fn scan(found: &SegmentFile, bytes: &[u8], log: &mut LogAssembler) -> Result<Sca
 }
 
 /// Reads the records of the batch at the start of `bytes`, all or none. Returns the padded length of the batch.
-fn read_batch<'a>(
+pub(super) fn read_batch<'a>(
     bytes: &'a [u8],
     segment_seed: u32,
     identity_seed: u32,
@@ -235,7 +235,7 @@ impl Read {
 // === impl SegmentFile ===
 
 impl SegmentFile {
-    fn open(files: &SharedFiles, path: PathBuf) -> Result<Self, DiskError> {
+    pub(super) fn open(files: &SharedFiles, path: PathBuf) -> Result<Self, DiskError> {
         let file = files.open(&path, Mode::Read).map_err(DiskError::io("open", &path))?;
         let len = file.len().map_err(DiskError::io("examine", &path))?;
         let mut sector = [0; SECTOR];

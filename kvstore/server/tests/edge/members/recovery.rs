@@ -231,41 +231,6 @@ async fn the_others_stop_for_a_member_that_is_restored_and_tell_of_a_stranger() 
     assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "saved");
 }
 
-/// Regression: they acknowledged writes into deleted files, and were healthy.
-#[tokio::test(flavor = "multi_thread")]
-async fn members_whose_files_are_deleted_say_so_and_refuse_writes_without_a_majority() {
-    for count in [1, 3] {
-        let cluster = Cluster::found(count, |_, _| {});
-        let mut client = cluster.client(0).await;
-        client.put("k", "1", None).await.unwrap();
-        cluster.empty_disk(0);
-        let tells = |status: StatusResponse| status.errors().iter().any(|error| error.contains("has lost its files"));
-        eventually("it says so", async || tells(client.status().await.ok()?).then_some(())).await;
-        if count > 1 {
-            eventually("the others go on", async || client.put("k", "1", None).await.ok()).await;
-            cluster.empty_disk(1);
-        }
-        let is_refusal = |error: &etcd_client::Error| error.to_string().contains("space exceeded");
-        eventually("writes are refused", async || client.put("k", "1", None).await.err().filter(is_refusal)).await;
-        assert_eq!(value(&mut client, "k").await.unwrap(), "1");
-        assert!(client.snapshot().await.unwrap().message().await.unwrap().is_some());
-    }
-}
-
-/// Regression: only the loss of all files showed, and the next start failed.
-#[tokio::test(flavor = "multi_thread")]
-async fn a_member_whose_oldest_segment_is_deleted_says_so() {
-    let cluster = Cluster::found(1, |_, _| {});
-    let mut client = cluster.client(0).await;
-    let log = cluster.configs[0].data_dir.join("wal");
-    while !log.join("0000000000000002.wal").exists() {
-        client.put("k", vec![0; 1 << 20], None).await.unwrap();
-    }
-    std::fs::remove_file(log.join("0000000000000001.wal")).unwrap();
-    let tells = |status: StatusResponse| status.errors().iter().any(|error| error.contains("has lost its files"));
-    eventually("it says so", async || tells(client.status().await.ok()?).then_some(())).await;
-}
-
 /// Regression: a directory that could not be made kept the store from starting, and later failures were only in the log.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_store_whose_backups_fail_serves_and_says_so() {

@@ -194,7 +194,8 @@ impl Serve {
         // Once it is moved, a run that was cut short finds it as the node's own data.
         let takes_staged = own.snapshot == Some(Snapshot::Accepted) && staged.exists();
         let may_keep = own.origin == Origin::OwnDisk && !takes_staged;
-        let keeps = may_keep && go_on_alone(data, &own.replaces).with_context(|| format!("go on from {}", data.display()))?;
+        let keeps =
+            may_keep && go_on_alone(data, &own.replaces).with_context(|| format!("go on from {}", data.display()))?;
         if !keeps && data.exists() {
             eprintln!(
                 "warning: the data in {} is of an earlier member, so it moves to {}",

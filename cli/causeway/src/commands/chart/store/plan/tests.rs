@@ -38,7 +38,10 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
             let snapshot = has("restored").then_some(Snapshot::InPlace);
-            members.insert(name.to_owned(), Member { role, loss, origin, snapshot, store_id: role.map(|_| 7), ..Member::default() });
+            members.insert(
+                name.to_owned(),
+                Member { role, loss, origin, snapshot, store_id: role.map(|_| 7), ..Member::default() },
+            );
         }
         let disk = |(_, revision): (_, &str)| Disk {
             store_id: if has("recovered") { 8 } else { 7 },
