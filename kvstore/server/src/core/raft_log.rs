@@ -7,6 +7,9 @@ use raft::{
     eraftpb::{ConfState, Entry, HardState, Snapshot, SnapshotMetadata},
 };
 
+/// The room for so many entries is not worth giving back.
+const USUAL_ENTRIES: usize = 2048;
+
 /// The last entry of a log. Of two logs of one cluster, that with the greater end is the later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct LogEnd {
@@ -72,6 +75,11 @@ impl RaftLog {
             self.before = (entry.index, entry.term);
             self.bytes -= cost(entry);
             self.entries.pop_front();
+        }
+        // After a start the ring has room for all that was replayed, and would in time touch each page of it.
+        let needed = self.entries.len().max(USUAL_ENTRIES);
+        if self.entries.capacity() > 4 * needed {
+            self.entries.shrink_to(2 * needed);
         }
     }
 }
