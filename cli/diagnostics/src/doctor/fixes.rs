@@ -66,7 +66,7 @@ impl Platform {
             _ if problem.ends_with("a full disk") => {
                 "df -h /var/lib/causeway-store    # on that machine; make room, and the member returns by itself".to_owned()
             }
-            _ if problem.contains("has lost its files") => {
+            _ if problem.contains(kvstore::LOST_FILES) => {
                 "causeway kvstore snapshot save FILE    # now; then restart that member and replace it, or restore FILE if no majority \
                  has its files"
                     .to_owned()

@@ -12,6 +12,8 @@ use crate::{Address, EtcdConfig, HostAlias};
 
 /// Among the errors in the status of a member of our store.
 const FULL_DISK: &str = "its disk is full";
+/// Part of such an error, and so of the text of a [`MemberState`].
+pub const LOST_FILES: &str = "has lost its files";
 /// How its errors about other members begin.
 const ABOUT_OTHERS: &str = "it ";
 
@@ -100,8 +102,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         is_leader: leader == Some(member.id()),
         warnings: {
             let mut said = answer_of(member.id()).map(warnings).unwrap_or_default();
-            let alarm = format!("memberID:{} alarm:CORRUPT", member.id());
-            if answers.iter().flat_map(etcd_client::StatusResponse::errors).any(|error| error.trim() == alarm) {
+            if answers.iter().any(|status| names_as_corrupt(status, member.id())) {
                 said.push(format!("is named by the alarm CORRUPT: replace member {:x}", member.id()));
             }
             said
@@ -123,6 +124,17 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let mut states: Vec<_> = members.iter().map(state).chain(strangers.iter().map(stranger)).collect();
     states.sort_by(|a, b| a.name.cmp(&b.name));
     states
+}
+
+/// Whether the member that has answered has its data only in memory.
+pub fn has_lost_files(status: &etcd_client::StatusResponse) -> bool {
+    status.errors().iter().any(|error| error.contains(LOST_FILES))
+}
+
+/// Whether the alarm CORRUPT is raised for this member.
+pub fn names_as_corrupt(status: &etcd_client::StatusResponse, member: u64) -> bool {
+    let alarm = format!("memberID:{member} alarm:CORRUPT");
+    status.errors().iter().any(|error| error.trim() == alarm)
 }
 
 fn warnings(status: &etcd_client::StatusResponse) -> Vec<String> {

@@ -183,10 +183,9 @@ async fn ask(layout: &Layout, hosts: BTreeSet<String>) -> Result<Vec<Answering>>
 }
 
 fn data_state(status: &etcd_client::StatusResponse) -> DataState {
-    let alarm = format!("memberID:{} alarm:CORRUPT", status.header().map_or(0, ResponseHeader::member_id));
-    if status.errors().iter().any(|error| error.contains("has lost its files")) {
+    if kvstore::has_lost_files(status) {
         DataState::OnlyInMemory
-    } else if status.errors().iter().any(|error| error.trim() == alarm) {
+    } else if kvstore::names_as_corrupt(status, status.header().map_or(0, ResponseHeader::member_id)) {
         DataState::Differs
     } else {
         DataState::Sound
