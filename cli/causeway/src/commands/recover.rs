@@ -282,23 +282,11 @@ impl Recovery {
             (Source::OwnData, Some(own)) => rescue::save(layout, own, &self.data).await?,
             _ => None,
         };
-        let has_lost_files = self.running.as_ref().is_some_and(|own| own.data == DataState::OnlyInMemory);
         match rescued {
             None => self.change_data()?,
             Some(file) => {
-                // What is left of lost files may load, and lack the end of the log.
-                let is_unusable = |error: &anyhow::Error| error.downcast_ref().is_some_and(RecoverError::is_damage);
-                let from_files = if has_lost_files { None } else { Some(self.change_data()) };
-                match from_files {
-                    Some(done) if !done.as_ref().is_err_and(is_unusable) => {
-                        done.with_context(|| format!("the member's data is also in {}", file.display()))?;
-                    }
-                    _ => {
-                        eprintln!("the member's files cannot be used, so the store goes on from what it had in memory");
-                        self.source = Source::Snapshot(file.clone());
-                        self.change_data().with_context(|| format!("the member's data is in {}", file.display()))?;
-                    }
-                }
+                self.go_on_from_files_or(&file)
+                    .with_context(|| format!("the member's data is also in {}", file.display()))?;
                 files::remove(&file)?;
             }
         }
@@ -309,7 +297,22 @@ impl Recovery {
         Ok(())
     }
 
-    /// The same without a word of other servers.
+    /// `rescued` is a snapshot of what the member had in memory.
+    fn go_on_from_files_or(&mut self, rescued: &Path) -> Result<()> {
+        // What is left of lost files may load, and lack the end of the log.
+        let has_lost_files = self.running.as_ref().is_some_and(|own| own.data == DataState::OnlyInMemory);
+        if !has_lost_files {
+            match self.change_data() {
+                Err(error) if error.downcast_ref().is_some_and(RecoverError::is_damage) => {}
+                done => return done,
+            }
+        }
+        eprintln!("the member's files cannot be used, so the store goes on from what it had in memory");
+        self.source = Source::Snapshot(rescued.to_owned());
+        self.change_data()
+    }
+
+    /// [`carry_out`](Self::carry_out) without the rescue, and without a word of other servers.
     pub(super) fn change_data(&self) -> Result<()> {
         tokio::task::block_in_place(|| {
             // The snapshot's hosts are not restored, so a second run on the new data could not tell them.
