@@ -402,7 +402,8 @@ fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
     a1.run("causeway recover")?;
     has_value(a1, "first")?;
     a1.run("causeway kvstore set --key k --value second; rm /var/lib/causeway-store/checkpoints/*")?;
-    says(a1, "causeway status || true", |status| status.contains("has lost its files"))?;
+    says(a1, "causeway status | grep KVStore || true", |status| !status.contains("Ok"))?;
+    says(a1, "causeway status --brief || true", |status| status.contains("has lost its files"))?;
     refuses(a1, "causeway token --server", "nothing is changed: the store would restart")?;
     a1.run("causeway recover; test ! -e /var/lib/causeway-store.rescued")?;
     has_value(a1, "second")

@@ -92,10 +92,10 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             let health: Healthz = args.view.socket.get(paths::HEALTHZ).await?;
             let degraded = health.cilium.state != State::Ok;
             match (args.brief, args.view.output.output) {
-                // Alarms may end by themselves; a fault of this server does not.
-                (true, _) if degraded && server_fault().is_none() => print(&brief(&health))?,
+                (true, _) if degraded && !has_lasting_fault(&args).await => print(&brief(&health))?,
                 (true, _) => match ill_voters(&args).await {
                     Some(ill) => return print(&format!("degraded: {ill}\n")).map(|()| ExitCode::FAILURE),
+                    None if degraded => print(&brief(&health))?,
                     None => print("OK\n")?,
                 },
                 (false, Form::Table) => {
@@ -161,6 +161,16 @@ async fn ill_voters(args: &Args) -> Option<String> {
     };
     let ill: Vec<String> = members.iter().filter(counts).filter(|it| !it.is_well()).map(ToString::to_string).collect();
     (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
+}
+
+/// The agent's alarms may end by themselves. A fault of this server does not, and the restart that they suggest would lose what a
+/// member has only in memory.
+async fn has_lasting_fault(args: &Args) -> bool {
+    if server_fault().is_some() {
+        return true;
+    }
+    let is_server = bootstrap::Layout::default().store().exists();
+    is_server && ill_voters(args).await.is_some_and(|ill| ill.contains(kvstore::LOST_FILES))
 }
 
 /// What the store does not tell of this server.
