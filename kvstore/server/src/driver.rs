@@ -255,6 +255,8 @@ impl Driver {
                 return Err(error);
             }
             locked.report_full_disk();
+            // A full disk is a reason to want one.
+            self.snapshots.start_next(&mut locked, &self.shared_core, &self.shared);
             drop(locked);
             std::thread::sleep(TRY_FOR_ROOM);
         }
@@ -275,8 +277,7 @@ impl Driver {
     /// once.
     fn advance_copies(&mut self, locked: &mut LockedCore) -> Result<bool, DiskError> {
         let now = Instant::now();
-        locked.snapshots.drain(..).for_each(|parts| self.snapshots.enqueue(parts));
-        self.snapshots.start_next(&self.shared_core, &self.shared);
+        self.snapshots.start_next(locked, &self.shared_core, &self.shared);
         match self.checkpoints.finished(now, &mut locked.core)? {
             Some(CheckpointOutcome::Written(index)) => self.wal.release(index)?,
             Some(CheckpointOutcome::NoRoom) => locked.report_full_disk(),

@@ -10,7 +10,10 @@ use std::{
     thread::{self, JoinHandle},
 };
 
-use super::{SharedCore, shared_core::PartSender};
+use super::{
+    SharedCore,
+    shared_core::{LockedCore, PartSender},
+};
 use crate::{core::Failure, shared_state::SharedState};
 
 /// Clients that may wait for their snapshot; more are refused.
@@ -25,7 +28,7 @@ pub(super) struct Snapshots {
 // === impl Snapshots ===
 
 impl Snapshots {
-    pub(super) fn enqueue(&mut self, parts: PartSender) {
+    fn enqueue(&mut self, parts: PartSender) {
         if self.waiting.len() < MAX_WAITING {
             self.waiting.push_back(parts);
         } else {
@@ -34,8 +37,14 @@ impl Snapshots {
         }
     }
 
-    /// Starts the next waiting snapshot once the previous one has ended.
-    pub(super) fn start_next(&mut self, shared_core: &Arc<SharedCore>, shared: &Arc<SharedState>) {
+    /// Takes the new requests, and starts the next waiting snapshot once the previous one has ended.
+    pub(super) fn start_next(
+        &mut self,
+        locked: &mut LockedCore,
+        shared_core: &Arc<SharedCore>,
+        shared: &Arc<SharedState>,
+    ) {
+        locked.snapshots.drain(..).for_each(|parts| self.enqueue(parts));
         if self.snapshotting.as_ref().is_some_and(|snapshotting| !snapshotting.is_finished()) {
             return;
         }

@@ -5,8 +5,11 @@ use std::{fs, time::Instant};
 use bytes::Bytes;
 use tokio::sync::mpsc::{self, Receiver};
 
-use super::{Duration, Failure, FaultyFiles, Running, compact, delete};
-use crate::snapshot::summary;
+use super::{Duration, Failure, FaultyFiles, Request, Running, SEGMENT, compact, delete, put};
+use crate::{
+    core::members::{Action, Member, MemberChange},
+    snapshot::summary,
+};
 
 type Part = Result<(Bytes, u64), Failure>;
 
@@ -71,4 +74,30 @@ fn a_client_that_does_not_read_holds_no_stop_up_and_one_that_leaves_no_other() {
     // What came is not the whole, and ends without the checksum.
     let mut rest = std::iter::from_fn(|| next.blocking_recv());
     assert!(rest.all(|part| part.map_or(true, |(part, left)| left > 0 && part.len() > 32)));
+}
+
+/// Regression: only the driver began them, and it waited for room.
+#[test]
+fn a_member_that_waits_for_room_gives_snapshots() {
+    let fake = FaultyFiles::new(1);
+    let store = Running::start(&fake).unwrap();
+    store.shared_core.lock().core.set_listeners(Vec::new(), true);
+    let member =
+        Member { id: 2, peer_urls: vec!["http://192.0.2.2:2380".to_owned()], is_learner: true, ..Member::default() };
+    let change = MemberChange { action: Action::Add.into(), member, ..MemberChange::default() };
+    store.ask(Request::ChangeMembers(Box::new(change))).unwrap();
+    fake.leave_room(0);
+    let _waiting = store.send(put("burst", &vec![1; 2 * SEGMENT as usize], 0));
+    let wait_until = |is_so: &mut dyn FnMut() -> bool| {
+        let began = Instant::now();
+        while !is_so() {
+            assert!(began.elapsed() < Duration::from_secs(20));
+            std::thread::sleep(Duration::from_millis(5));
+        }
+    };
+    wait_until(&mut || store.shared_core.lock().core.lacks_room());
+    let mut parts = asked(&store);
+    wait_until(&mut || parts.try_recv().is_ok_and(|part| part.is_ok()));
+    drop(parts);
+    assert!(store.stop().is_err(), "the write never had room");
 }
