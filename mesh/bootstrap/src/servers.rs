@@ -285,7 +285,7 @@ pub async fn without_own_member(layout: &Layout) -> Result<WithoutMember> {
         return Ok(if is_only_voter { WithoutMember::NeedsLearners } else { WithoutMember::GoesOn });
     }
     let said = others.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
-    let has_leader = |member: &MemberState| matches!(member.progress, Progress::Behind(_));
+    let has_leader = |member: &MemberState| matches!(member.progress, Progress::InSync | Progress::Behind(_));
     Ok(if states.iter().any(has_leader) { WithoutMember::Stops(said) } else { WithoutMember::StaysDown(said) })
 }
 

@@ -16,6 +16,8 @@ const FULL_DISK: &str = "its disk is full";
 pub const LOST_FILES: &str = "has lost its files";
 /// How its errors about other members begin.
 const ABOUT_OTHERS: &str = "it ";
+/// Between two questions to a member that lacks entries.
+const PAUSE: Duration = Duration::from_millis(50);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct MemberState {
@@ -32,7 +34,9 @@ pub struct MemberState {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Progress {
-    /// It has applied so many entries fewer than the member that is furthest.
+    /// It has applied all that any member had when the question began.
+    InSync,
+    /// It still lacks so many of those entries.
     Behind(u64),
     /// It answers, and knows no leader.
     NoLeader,
@@ -88,14 +92,15 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let (answers, strangers): (Vec<_>, Vec<_>) = answers
         .filter_map(|(place, status)| Some((place, status?)))
         .partition(|(_, status)| store_of(status.header()) == store_of(list.header()));
-    let answers: Vec<_> = answers.into_iter().map(|(_, status)| status).collect();
+    let furthest = answers.iter().map(|(_, status)| status.raft_applied_index()).max().unwrap_or_default();
+    let answers = join_all(answers.into_iter().map(|(place, status)| caught_up(place, status, furthest, limit))).await;
     let is_quiet = |status| warnings(status).is_empty() && alarms(status).is_empty();
     if members.len() < 2 && strangers.is_empty() && answers.iter().all(is_quiet) {
         return Vec::new();
     }
     let answer_of = |id| answers.iter().find(|it| it.header().is_some_and(|header| header.member_id() == id));
-    let furthest = answers.iter().map(etcd_client::StatusResponse::raft_applied_index).max().unwrap_or_default();
-    let leader = answers.iter().max_by_key(|status| status.raft_term()).map(etcd_client::StatusResponse::leader);
+    let led = answers.iter().filter(|status| status.leader() != 0);
+    let leader = led.max_by_key(|status| status.raft_term()).map(etcd_client::StatusResponse::leader);
     let state = |member: &etcd_client::Member| MemberState {
         name: if member.name().is_empty() { format!("{:x}", member.id()) } else { member.name().to_owned() },
         is_learner: member.is_learner(),
@@ -111,6 +116,7 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
         progress: match answer_of(member.id()) {
             Some(status) if status.errors().iter().any(|error| error == FULL_DISK) => Progress::FullDisk,
             Some(status) if status.leader() == 0 => Progress::NoLeader,
+            Some(status) if status.raft_applied_index() >= furthest => Progress::InSync,
             Some(status) => Progress::Behind(furthest - status.raft_applied_index()),
             None if is_learning || config.address_file.is_some() || places.len() >= members.len() => Progress::Silent,
             None => Progress::Unknown,
@@ -124,6 +130,25 @@ pub async fn member_states(config: &EtcdConfig, limit: Duration) -> Vec<MemberSt
     let mut states: Vec<_> = members.iter().map(state).chain(strangers.iter().map(stranger)).collect();
     states.sort_by(|a, b| a.name.cmp(&b.name));
     states
+}
+
+/// The member's last status within `limit`. A follower of a busy store is always a few entries behind, and so is one of a quiet store
+/// that receives nothing: only the first reaches the entry `furthest`.
+async fn caught_up(
+    place: &EtcdConfig,
+    mut status: etcd_client::StatusResponse,
+    furthest: u64,
+    limit: Duration,
+) -> etcd_client::StatusResponse {
+    let waiting = async {
+        while status.raft_applied_index() < furthest && status.leader() != 0 {
+            runtime::sleep(PAUSE).await;
+            status = member_client(place).await.ok()?.status().await.ok()?;
+        }
+        Some(())
+    };
+    timeout(limit, waiting).await.ok();
+    status
 }
 
 /// Whether the member that has answered has its data only in memory.
@@ -179,9 +204,8 @@ impl MemberState {
         self.is_in_sync() && self.alarms.is_empty()
     }
 
-    /// A follower of a busy store is always a few entries behind. etcd refuses requests from 5,000 on.
     pub fn is_in_sync(&self) -> bool {
-        self.warnings.is_empty() && matches!(self.progress, Progress::Behind(..5_000) | Progress::Unknown)
+        self.warnings.is_empty() && matches!(self.progress, Progress::InSync | Progress::Unknown)
     }
 }
 
@@ -200,7 +224,7 @@ impl std::fmt::Display for MemberState {
             }
             _ if self.is_leader => f.write_str("leads"),
             Progress::Unknown => f.write_str("is not among the endpoints"),
-            Progress::Behind(0) => f.write_str("is in sync"),
+            Progress::InSync => f.write_str("is in sync"),
             Progress::Behind(1) => f.write_str("is 1 entry behind"),
             Progress::Behind(entries) => write!(f, "is {entries} entries behind"),
         }

@@ -39,6 +39,14 @@ pub(super) fn a_closed_port_between_followers_is_not_ok(hosts: &Hosts) -> Result
     a3.run("iptables -I INPUT -s 192.168.50.32 -p tcp --dport 2380 -j DROP")?;
     says(a1, "causeway status --brief || true", |brief| brief.contains("a3 is not reached by member a2"))?;
     says(a1, "causeway doctor || true", |found| found.contains("must reach the peer port"))?;
+    a3.run("iptables -D INPUT 1; causeway status --brief --wait")?;
+
+    // Regression: a member that got heartbeats and no entries, as behind too small an MTU, was in sync until it lacked 5,000.
+    a3.run("iptables -I INPUT -p tcp --dport 2380 -m length --length 1000:65535 -j DROP")?;
+    let value = "x".repeat(3_000);
+    let brief =
+        a1.run(&format!("causeway kvstore set --key large --value {value}; causeway status --brief || true"))?;
+    ensure!(brief.contains("degraded: store members: a3"), "{brief}");
     a3.run("iptables -D INPUT 1; causeway status --brief --wait").map(drop)
 }
 
