@@ -46,6 +46,8 @@ struct Saved {
     urls: Vec<String>,
     dropped: Vec<String>,
     store_ids: Vec<u64>,
+    /// The URLs were learned with this configuration, or include one of its endpoints.
+    is_of_store: bool,
 }
 
 impl Members {
@@ -75,7 +77,10 @@ impl Members {
 
     /// Adds the members that another process has saved since, to be tried last. This one may have lost the others before it heard of them.
     pub(super) fn recall(&mut self, config: &EtcdConfig) {
-        let mut new = self.usable(saved(config).urls.iter().map(String::as_str));
+        let saved = read_file(config);
+        // A recovery drops the members that this process was configured with.
+        let is_of_store = saved.is_of_store || config.endpoints.iter().any(|url| saved.dropped.contains(url));
+        let mut new = self.usable(saved.urls.iter().filter(|_| is_of_store).map(String::as_str));
         new.retain(|url| !self.urls.contains(url) && !self.dropped.contains(url));
         if !new.is_empty() {
             self.dropped.splice(..0, new);
@@ -179,8 +184,12 @@ fn members_file(config: &EtcdConfig) -> Option<(PathBuf, String)> {
     Some((path, format!("# members of {}", config.endpoints.join(","))))
 }
 
-/// Nothing, unless the URLs were learned with this configuration or include one of its endpoints.
+/// Nothing if the file is of another store.
 fn saved(config: &EtcdConfig) -> Saved {
+    Some(read_file(config)).filter(|saved| saved.is_of_store).unwrap_or_default()
+}
+
+fn read_file(config: &EtcdConfig) -> Saved {
     let Some((path, head)) = members_file(config) else { return Saved::default() };
     let text = std::fs::read_to_string(path).unwrap_or_default();
     let urls = text.lines().skip(1).filter(|url| check_endpoint(url).is_ok()).take(MAX_LEARNED);
@@ -189,7 +198,7 @@ fn saved(config: &EtcdConfig) -> Saved {
     let words = |head| text.lines().find_map(|line| line.strip_prefix(head)).unwrap_or_default().split_whitespace();
     let dropped = words(DROPPED).map(str::to_owned).collect();
     let store_ids = words(IDS).filter_map(|id| u64::from_str_radix(id, 16).ok()).take(MAX_FORMER + 1).collect();
-    if is_of_store { Saved { urls, dropped, store_ids } } else { Saved::default() }
+    Saved { urls, dropped, store_ids, is_of_store }
 }
 
 #[cfg(test)]
@@ -229,10 +238,16 @@ mod tests {
     fn a_process_that_reaches_nobody_looks_at_what_others_have_learned() {
         let folder = tempfile::tempdir().unwrap();
         let config = EtcdConfig { members_file: Some(folder.path().join("m")), ..EtcdConfig::insecure("http://a:1") };
-        let mut running = Members::new(&config, false);
+        let [early, late] = [(); 2].map(|()| Members::new(&config, false));
+        let recalled = |mut running: Members| {
+            running.recall(&config);
+            Vec::from_iter(running.to_try().into_iter().map(|(name, _)| name))
+        };
         Members::new(&config, false).learn(7, ["http://a:1", "http://b:1"].into_iter());
-        running.recall(&config);
-        assert_eq!(Vec::from_iter(running.to_try().into_iter().map(|(name, _)| name)), ["http://a:1", "http://b:1"]);
+        assert_eq!(recalled(early), ["http://a:1", "http://b:1"]);
+        let of_survivor = EtcdConfig { endpoints: vec!["http://b:1".to_owned()], ..config.clone() };
+        Members::new(&of_survivor, false).learn(8, ["http://b:1"].into_iter());
+        assert_eq!(recalled(late), ["http://a:1", "http://b:1"], "after a recovery");
     }
 
     #[test]
