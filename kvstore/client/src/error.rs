@@ -87,6 +87,13 @@ impl Error {
     }
 }
 
+impl Cause {
+    /// Whether a member has said by itself that it cannot serve, as without a leader. Another one may.
+    pub fn is_refusal_of_member(&self) -> bool {
+        matches!(self, Self::Unavailable(text) if text.starts_with("etcdserver:"))
+    }
+}
+
 impl fmt::Display for Operation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.pad(match self {

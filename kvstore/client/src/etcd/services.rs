@@ -126,9 +126,9 @@ impl Services {
             // Authentication was enabled, or the users have changed: the library logs in again by itself only
             // when a token has expired.
             Some(Cause::Unauthenticated(text)) if convert::is_to_be_repeated(text) => self.user.is_some(),
-            Some(Cause::Unavailable(text)) => {
+            Some(cause @ Cause::Unavailable(_)) => {
                 let failures = self.failures.fetch_add(1, Ordering::Relaxed) + 1;
-                (failures >= FAILURES || text.starts_with("etcdserver:")) && self.connector.has_choice()
+                (failures >= FAILURES || cause.is_refusal_of_member()) && self.connector.has_choice()
             }
             _ => {
                 self.failures.store(0, Ordering::Relaxed);

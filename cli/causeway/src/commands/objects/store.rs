@@ -78,7 +78,12 @@ impl Store {
     pub(crate) async fn open(how: &str, cluster: ClusterName) -> Result<Self> {
         let client = kvstore::Options::parse(how)?.connect().await?;
         let prefix = own::objects_prefix(&cluster);
-        let listed = kvstore::list(&*client, prefix.clone(), 0).await?;
+        let list = || kvstore::list(&*client, prefix.clone(), 0);
+        let listed = match list().await {
+            // The client has left that member, which may be the only one without a leader.
+            Err(error) if error.cause.is_refusal_of_member() => list().await?,
+            listed => listed?,
+        };
         let mut store = Self {
             client,
             cluster,
