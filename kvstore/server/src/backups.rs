@@ -1,28 +1,25 @@
 //! Scheduled snapshots. Each file is named by the time it was taken, verified before it counts, and the oldest files
 //! are removed. They contain every key and all password hashes, so only their owner can read them.
 
+mod schedule;
+
 use std::{
     fs,
     io::Write,
     os::unix::fs::DirBuilderExt,
     path::{Path, PathBuf},
-    sync::mpsc::{self, RecvTimeoutError},
-    thread::JoinHandle,
     time::{Duration, SystemTime, UNIX_EPOCH},
 };
-
-use prometheus::IntGauge;
 
 use crate::{
     driver::Handle,
     private_file::{self, PrivateFile},
     snapshot,
 };
+pub(crate) use schedule::Schedule;
 
 /// Parts of a snapshot that may wait to be written to the file.
 const PARTS: usize = 64;
-/// Until the first snapshot of a directory, and until the next attempt after a failure.
-const SOON: Duration = Duration::from_secs(60);
 /// Snapshots that stay beyond [`BackupDir::keep`], because the next one has a lower revision.
 const MAX_SETBACKS: usize = 3;
 const PREFIX: &str = "snapshot-";
@@ -44,61 +41,6 @@ pub struct BackupDir {
     /// Number of snapshots to keep; older ones are removed.
     pub keep: usize,
 }
-
-/// The thread that takes the snapshots. Runs until this is dropped.
-pub(crate) struct Schedule {
-    stop: Option<mpsc::Sender<()>>,
-    thread: Option<JoinHandle<()>>,
-}
-
-// === impl Schedule ===
-
-impl Schedule {
-    /// A directory that cannot be used is among the errors of the member's status: it must not keep the store from serving.
-    ///
-    /// # Errors
-    /// When the system has no more threads.
-    pub(crate) fn start(backups: Backups, handle: Handle, has_failed: IntGauge) -> std::io::Result<Self> {
-        let Backups { dir, every } = backups;
-        let (path, noted) = (dir.path.clone(), handle.clone());
-        let report = move |error: Option<&std::io::Error>| {
-            has_failed.set(error.is_some().into());
-            noted.note_backup(error.map(|error| format!("{}: {error}", path.display())));
-            error.inspect(|error| tracing::error!(%error, dir = %path.display(), "no snapshot can be saved"));
-        };
-        let mut prepared = dir.prepare();
-        report(prepared.as_ref().err());
-        // A store that restarts more often than that must make its backups too.
-        let mut pause = dir.age_of_newest().map_or(every.min(SOON), |age| every.saturating_sub(age));
-        let (stop, stopped) = mpsc::channel();
-        let thread = std::thread::Builder::new().name("store-backups".to_owned()).spawn(move || {
-            while stopped.recv_timeout(pause) == Err(RecvTimeoutError::Timeout) {
-                // A directory that vanishes later is not made again: its volume may be unmounted.
-                prepared = prepared.or_else(|_| dir.prepare());
-                // Old snapshots are removed only after a new one was saved.
-                let taken = dir.take(&handle);
-                report(taken.as_ref().err());
-                pause = if taken.is_ok() { every } else { every.min(SOON) };
-                if let Ok(path) = taken {
-                    tracing::info!(path = %path.display(), "a snapshot was saved");
-                }
-            }
-        })?;
-        Ok(Self { stop: Some(stop), thread: Some(thread) })
-    }
-}
-
-impl Drop for Schedule {
-    fn drop(&mut self) {
-        self.stop = None;
-        if let Some(thread) = self.thread.take() {
-            // A thread that panicked has ended as well.
-            drop(thread.join());
-        }
-    }
-}
-
-// === impl BackupDir ===
 
 impl BackupDir {
     /// Creates the directory, removes unfinished snapshots, and makes snapshots of earlier releases private.
@@ -159,9 +101,9 @@ impl BackupDir {
     }
 
     fn take(&self, handle: &Handle) -> std::io::Result<PathBuf> {
+        let mut file = self.begin()?;
         let (sender, mut parts) = tokio::sync::mpsc::channel(PARTS);
         handle.snapshot(sender);
-        let mut file = self.begin()?;
         while let Some(piece) = parts.blocking_recv() {
             let (bytes, _) = piece.map_err(|failure| std::io::Error::other(failure.to_string()))?;
             file.write_all(&bytes)?;

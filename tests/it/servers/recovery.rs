@@ -59,6 +59,7 @@ fn a_new_machine_takes_the_place_of_all_servers() {
 fn an_only_server_comes_back_on_another_machine() {
     on_hosts(|| Hosts::with_package(&[("a1", 31), ("a2", 32), ("a3", 33), ("a4", 34), ("b1", 35)]))
         .stage("a cluster", begin)
+        .step("backups that hang", only_server::a_backup_directory_that_hangs_shows_and_holds_nothing_up)
         .destructive_step("a host that has left", |hosts| only_server::a_host_that_has_left_stays_out(hosts))
         .destructive_step("a host that is away", |hosts| {
             only_server::a_host_that_is_away_stays_until_it_is_removed(hosts)

@@ -160,6 +160,11 @@ impl Handle {
         LogEnd { term: consensus.term_at(index).unwrap_or_default(), index }
     }
 
+    /// The bytes that count towards the quota.
+    pub(crate) fn size(&self) -> u64 {
+        self.shared_core.lock().core.state().size()
+    }
+
     pub(crate) fn revision(&self) -> i64 {
         self.shared_core.lock().core.state().store.revision()
     }

@@ -15,6 +15,22 @@ metadata: {name: other}
 spec: {endpointSelector: {matchLabels: {app: other}}, ingress: [{}]}
 ";
 
+/// Regression: all was OK without backups, and the next start of the store never ended.
+pub(super) fn a_backup_directory_that_hangs_shows_and_holds_nothing_up(hosts: &Hosts) -> Result<()> {
+    let a1 = hosts.host("a1")?;
+    // Nobody serves this mount, so it hangs until the device is closed.
+    a1.run(
+        "mkdir /srv/nas; exec 7<>/dev/fuse; mount -i -t fuse -o fd=7,rootmode=40000,user_id=0,group_id=0 nas /srv/nas
+         sleep 600 </dev/null >/dev/null 2>&1 & echo $! >/run/nas.pid",
+    )?;
+    a1.run("echo 'backup-dir: /srv/nas/backups' >>/etc/causeway/store.yaml; systemctl restart causeway-store")?;
+    says(a1, "causeway status || true", |status| {
+        status.contains("cannot save its backups: /srv/nas/backups: it has not answered")
+    })?;
+    a1.run("sed -i /^backup-dir/d /etc/causeway/store.yaml; timeout 20 systemctl restart causeway-store")?;
+    a1.run("kill $(cat /run/nas.pid); umount -l /srv/nas; causeway status --brief --wait").map(drop)
+}
+
 /// Regression: for 15 minutes its pods were backends and passed policies, and all was OK.
 pub(super) fn a_host_that_has_left_stays_out(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;

@@ -3,7 +3,7 @@
 use std::{
     io::{self, Write},
     thread,
-    time::Duration,
+    time::{Duration, Instant},
 };
 
 use bytes::{Bytes, BytesMut};
@@ -15,6 +15,8 @@ use crate::driver::{SharedCore, shared_core::PartSender};
 const PART_BYTES: usize = 64 << 10;
 /// Delay before retrying when the client is slower than we are. It has enough queued parts to stay busy for longer.
 const PAUSE: Duration = Duration::from_millis(5);
+/// A client that takes nothing for so long loses its snapshot, which holds up all others and compaction.
+const PATIENCE: Duration = Duration::from_secs(60);
 
 pub(super) struct PartWriter<'a> {
     shared_core: &'a SharedCore,
@@ -38,11 +40,12 @@ impl<'a> PartWriter<'a> {
     }
 
     /// # Errors
-    /// When the client disconnects, or the store stops.
+    /// When the client disconnects or stalls, or the store stops.
     pub(super) fn send(&mut self, part: Bytes) -> io::Result<()> {
         self.left = self.left.saturating_sub(part.len() as u64);
         let mut part = Ok((part, self.left));
-        loop {
+        let began = Instant::now();
+        while began.elapsed() < PATIENCE {
             match self.parts.try_send(part) {
                 Ok(()) => return Ok(()),
                 Err(TrySendError::Closed(_)) => return Err(io::Error::other("its client is gone")),
@@ -53,6 +56,7 @@ impl<'a> PartWriter<'a> {
             }
             thread::sleep(PAUSE);
         }
+        Err(io::Error::other(format!("its client has taken nothing for {PATIENCE:?}")))
     }
 }
 
