@@ -115,9 +115,10 @@ pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> 
         for (index, server) in [near, far].into_iter().enumerate() {
             let (to, port) = (server.at(ipv6, PORT), 25_000 + 10 * (2 * at + index) as u16);
             until(client, to, "GET /admin", 403)?;
-            for _ in 0..3 {
+            for round in 0..3 {
                 let mut connection = connect_from(client, port, to).context("after Envoy has closed")?;
-                expect(&mut connection, "GET /public\nconnection: close", 200)?;
+                expect(&mut connection, "GET /public\nconnection: close", 200)
+                    .with_context(|| format!("{direction}, to {to}, round {round}; {}", last_flows(cluster, to)))?;
                 ensure!(connection.0.read(&mut [0])? == 0, "Envoy does not close");
             }
             let same = || works(&mut connect_from(client, port + 1, to)?, "/public", Some(client), ipv6);
@@ -126,6 +127,20 @@ pub(crate) fn ports_are_used_again(cluster: &Cluster, ipv6: bool) -> Result<()> 
         }
     }
     Ok(())
+}
+
+/// What each node has seen last of a server's port.
+fn last_flows(cluster: &Cluster, server: SocketAddr) -> String {
+    let of_node = |name| {
+        let node = cluster.mesh.node(name)?;
+        let socket = format!("unix://{}", node.socket.with_file_name("hubble.sock").display());
+        cluster
+            .mesh
+            .causeway(node, &["hubble", "observe", "--server", &socket, "--ip", &server.ip().to_string(), "--last=30"])
+    };
+    let flows = ["east-1", "east-2"]
+        .map(|name| format!("{name}:\n{}", of_node(name).unwrap_or_else(|error| error.to_string())));
+    flows.concat()
 }
 
 pub(crate) fn nobody_reaches_a_listener(cluster: &Cluster) -> Result<()> {
