@@ -29,7 +29,7 @@ const BCRYPT_COST: u32 = 4;
 
 enum Running {
     Process(Child),
-    Here(Option<kvstore_server::Server>),
+    Here(Option<Box<kvstore_server::Server>>),
 }
 
 fn peer(name: &str) -> Option<PathBuf> {
@@ -121,7 +121,7 @@ impl Server {
             apart(|| server.stop().expect("nothing had ended it"));
         }
         let (started, url) = here(&self.directory, &self.auth_token);
-        (*server, self.url) = (Some(started), url);
+        (*server, self.url) = (Some(Box::new(started)), url);
         true
     }
 
@@ -140,7 +140,7 @@ impl Server {
         match kind {
             Kind::Causeway => {
                 let (server, url) = here(&directory, &auth_token);
-                Self { url, running: Running::Here(Some(server)), older: false, auth_token, directory }
+                Self { url, running: Running::Here(Some(Box::new(server))), older: false, auth_token, directory }
             }
             Kind::Etcd(path) | Kind::Older(path) => {
                 let (url, peer) = (free_url(), free_url());
