@@ -54,8 +54,14 @@ pub struct Args {
 /// The longest `--timeout`, which is also that of the agent.
 const MAX_TIMEOUT: Duration = Duration::from_secs(600);
 
-/// `server_fault`: what the files of this host tell of its member of the store, which no probe finds.
-pub async fn run(args: Args, server_fault: Option<&str>) -> Result<ExitCode> {
+/// What the files of this host tell of its member of the store, which no probe finds.
+pub struct ServerFault {
+    pub problem: String,
+    /// A command.
+    pub fix: &'static str,
+}
+
+pub async fn run(args: Args, server_fault: Option<&ServerFault>) -> Result<ExitCode> {
     ensure!(args.timeout <= MAX_TIMEOUT, "--timeout is {:?}, and may be at most {MAX_TIMEOUT:?}", args.timeout);
     let examinations = if args.this_node {
         vec![node::examine(&args.socket, server_fault).await]
@@ -79,7 +85,7 @@ pub async fn run(args: Args, server_fault: Option<&str>) -> Result<ExitCode> {
 }
 
 /// Asks all nodes of this host's cluster. If that is not possible, this node is still examined.
-async fn through_store(socket: &Socket, limit: Duration, server_fault: Option<&str>) -> Vec<Examination> {
+async fn through_store(socket: &Socket, limit: Duration, server_fault: Option<&ServerFault>) -> Vec<Examination> {
     let ask = async {
         let options: agent_options::Options = node::ask(socket, paths::OPTIONS).await?;
         let path = format!("{}?timeout={}", paths::EXAMINATION, limit.as_secs().max(1));

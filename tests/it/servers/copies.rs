@@ -48,6 +48,10 @@ pub(super) fn the_image_of_a_removed_server_stops(hosts: &Hosts) -> Result<()> {
     let a2 = hosts.host("a2")?;
     a2.run("causeway kvstore member remove a1")?;
     has_voters(a2, &["a2", "a3"])?;
+    // Regression: without its data, the server did not know of the removal, and was OK.
+    let a1 = hosts.host("a1")?;
+    a1.run("systemctl stop causeway-store; rm -r /var/lib/causeway-store/*")?;
+    says(a1, "causeway status --brief || true", |brief| brief.contains("this server has no member in the store"))?;
     the_image_stops_and_joins(hosts)
 }
 

@@ -16,6 +16,7 @@ use cli_support::timeout;
 use cli_support::view::View;
 use cli_support::{kubernetes, retry};
 use diagnostics::cluster_status;
+use diagnostics::doctor::ServerFault;
 
 use super::health;
 
@@ -152,7 +153,7 @@ async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::Mem
 /// What is wrong with voters of the store, and with this server's member. Whoever restarts servers one by one must not go on meanwhile.
 async fn ill_voters(args: &Args) -> Option<String> {
     if let Some(fault) = server_fault() {
-        return Some(format!("store members: {fault}"));
+        return Some(format!("store members: {}", fault.problem));
     }
     let members = member_states(args, VOTERS_WITHIN).await?;
     let own = bootstrap::member_name(&bootstrap::Layout::default()).ok().flatten();
@@ -160,7 +161,16 @@ async fn ill_voters(args: &Args) -> Option<String> {
         !member.is_learner || own.as_ref().is_some_and(|own| own.as_str() == member.name)
     };
     let ill: Vec<String> = members.iter().filter(counts).filter(|it| !it.is_well()).map(ToString::to_string).collect();
-    (!ill.is_empty()).then(|| format!("store members: {}", visible(&ill.join(", "))))
+    let fault = if ill.is_empty() { unlisted_member(&members)?.to_owned() } else { visible(&ill.join(", ")) };
+    Some(format!("store members: {fault}"))
+}
+
+/// A removed member notes that in its data, which may be lost too. Members that do not answer may be listed under other names.
+fn unlisted_member(members: &[kvstore::MemberState]) -> Option<&'static str> {
+    let own = bootstrap::member_name(&bootstrap::Layout::default()).ok()??;
+    let is_unlisted =
+        !members.is_empty() && members.iter().all(|member| member.is_well() && member.name != own.as_str());
+    is_unlisted.then_some("this server has no member in the store: run `causeway join ADDRESS TOKEN --server`")
 }
 
 /// The agent's alarms may end by themselves. A fault of this server does not, and the restart that they suggest would lose what a
@@ -174,14 +184,31 @@ async fn has_lasting_fault(args: &Args) -> bool {
 }
 
 /// What the store does not tell of this server.
-pub(crate) fn server_fault() -> Option<String> {
+pub(crate) fn server_fault() -> Option<ServerFault> {
     let layout = bootstrap::Layout::default();
-    retired_member(&layout).map(str::to_owned).or_else(|| {
-        let lost = bootstrap::lost_key(&layout)?;
-        Some(format!(
-            "this server has lost {}: run `causeway join ADDRESS TOKEN --server` with another one",
-            lost.display()
-        ))
+    let needs_join = retired_member(&layout).map(str::to_owned).or_else(|| lost_key(&layout));
+    needs_join
+        .map(|problem| ServerFault { problem, fix: "causeway token --server    # on another server: prints the TOKEN" })
+        .or_else(|| Some(ServerFault { problem: full_disk(&layout)?, fix: "df -h /etc/causeway" }))
+}
+
+fn lost_key(layout: &bootstrap::Layout) -> Option<String> {
+    let lost = bootstrap::lost_key(layout)?;
+    Some(format!(
+        "this server has lost {}: run `causeway join ADDRESS TOKEN --server` with another one",
+        lost.display()
+    ))
+}
+
+fn full_disk(layout: &bootstrap::Layout) -> Option<String> {
+    let pki = layout.pki();
+    let space = nix::sys::statvfs::statvfs(&pki).ok().filter(|_| layout.store().exists())?;
+    // Some file systems tell no size.
+    (space.blocks() > 0 && space.blocks_available() == 0).then(|| {
+        format!(
+            "the disk of {} is full, so this server may miss new tokens and revocations: make room there",
+            pki.display()
+        )
     })
 }
 
@@ -200,7 +227,8 @@ fn retired_member(layout: &bootstrap::Layout) -> Option<&'static str> {
 /// A line for a store with several members.
 async fn members(args: &Args, is_store_up: bool) -> Option<String> {
     let members = if is_store_up { member_states(args, MEMBERS_WITHIN).await } else { None };
-    let (members, own_fault) = (members.unwrap_or_default(), server_fault());
+    let members = members.unwrap_or_default();
+    let own_fault = server_fault().map(|fault| fault.problem).or_else(|| unlisted_member(&members).map(str::to_owned));
     let msg = own_fault.iter().cloned().chain(members.iter().map(ToString::to_string));
     let msg = msg.collect::<Vec<_>>().join(", ");
     let is_well = own_fault.is_none() && members.iter().all(kvstore::MemberState::is_well);

@@ -10,6 +10,7 @@ use cli_support::client::Socket;
 use futures_util::{StreamExt, stream};
 use serde::de::DeserializeOwned;
 
+use super::ServerFault;
 use super::agent_options::Options;
 use super::fixes::Platform;
 use super::{data_path, host, manifests, silent, stores};
@@ -30,7 +31,7 @@ pub(super) async fn ask<T: DeserializeOwned>(socket: &Socket, path: &str) -> Res
     answer.unwrap_or_else(|_| Err(anyhow!("the agent does not answer within {AGENT:?}")))
 }
 
-pub(super) async fn examine(socket: &Socket, server_fault: Option<&str>) -> Examination {
+pub(super) async fn examine(socket: &Socket, server_fault: Option<&ServerFault>) -> Examination {
     let platform = Platform::here();
     let options = ask::<Options>(socket, paths::OPTIONS).await;
     let (cluster, node) = match &options {
@@ -42,8 +43,8 @@ pub(super) async fn examine(socket: &Socket, server_fault: Option<&str>) -> Exam
         Ok(examination) => Examination { cluster, node, ..examination },
         Err(error) => silent(&cluster, &node, &format!("{error:#}"), &platform.restart_agent()),
     };
-    let fix = "causeway token --server    # on another server: prints the TOKEN";
-    let of_server = server_fault.map(|fault| super::error(Layer::Store, &examination.cluster, fault, fix));
+    let of_server =
+        server_fault.map(|fault| super::error(Layer::Store, &examination.cluster, &fault.problem, fault.fix));
     examination.findings.extend(of_server);
     examination
 }

@@ -107,7 +107,11 @@ pub(super) fn lost_keys_show_and_come_back(hosts: &Hosts) -> Result<()> {
     refuses(a3, "causeway token --server", "nothing is changed: this server has lost")?;
     refuses(a2, &format!("causeway join --server 192.168.50.33 {token}"), "ask another server")?;
     a3.run(&format!("causeway join --server 192.168.50.32 {token}"))?;
-    a3.run("causeway status --brief --wait; mount -t tmpfs none /etc/causeway")?;
+    a3.run("causeway status --brief --wait")?;
+    let full = "unshare --mount sh -ec 'cp -a /etc/causeway /run/copy; mount -t tmpfs -o size=1m none /etc/causeway
+        mv /run/copy/* /etc/causeway; rm -r /run/copy; ! cat /dev/zero >/etc/causeway/filler; causeway status --brief'";
+    refuses(a3, full, "the disk of /etc/causeway/pki is full")?;
+    a3.run("mount -t tmpfs none /etc/causeway")?;
     refuses(a3, "causeway up --cluster-name alpha --cluster-pool-ipv4-cidr 10.99.0.0/16", "would shut its hosts out")?;
     a3.run("umount /etc/causeway; causeway status --brief --wait").map(drop)
 }
