@@ -55,7 +55,7 @@ pub(crate) enum Halt {
     )]
     RecoveredAgain { url: String, cluster: u64 },
     #[error(
-        "this store has the peer URL of member {member:x} of cluster {cluster:x}, which works, but not its data. To join that cluster, \
+        "this store has the address of member {member:x} of cluster {cluster:x}, which works, but not its data. To join that cluster, \
          remove that member, add this one as a new one, and empty its data directory. To go on from this data instead, stop the \
          other members for good, and start this one with --force-new-cluster"
     )]

@@ -48,6 +48,9 @@ pub(crate) struct Witness {
     /// The members that its store has removed last. Their images may elect a leader among themselves.
     #[prost(uint64, repeated, tag = "9")]
     removed: Vec<u64>,
+    /// The members that it does not hear, if its store works without them.
+    #[prost(message, repeated, tag = "10")]
+    missed: Vec<Member>,
 }
 
 impl Core {
@@ -55,7 +58,8 @@ impl Core {
     pub(super) fn statement(&self, now: Instant) -> Statement {
         // One that stops cannot tell the others why, so the caller must.
         let is_untold = |id: &u64| self.stopped.is_some() || !self.is_active(now, *id);
-        let untold = self.others().filter(is_untold).filter_map(|id| self.state.members.get(id));
+        let untold: Vec<&Member> =
+            self.others().filter(is_untold).filter_map(|id| self.state.members.get(id)).collect();
         let witness = Witness {
             cluster: self.state.cluster,
             member: self.state.member,
@@ -66,10 +70,11 @@ impl Core {
             second_stores: self.warnings.second_clusters().collect(),
             client_urls: self.options.own.client_urls.clone(),
             removed: self.state.members.removed.iter().rev().take(MAX_REMOVED).copied().collect(),
+            missed: untold.iter().copied().filter(|_| self.leader() != 0).cloned().collect(),
         };
         Statement {
             witness: self.stopped.is_none().then_some(witness),
-            peer_urls: untold.flat_map(|member| member.peer_urls.clone()).collect(),
+            peer_urls: untold.iter().flat_map(|member| member.peer_urls.clone()).collect(),
         }
     }
 
@@ -91,6 +96,11 @@ impl Core {
         if witness.replaces.contains(&cluster) && !self.may_have_removed(witness) {
             self.stopped.get_or_insert(Halt::Replaced { at: member, cluster: witness.cluster });
             return;
+        }
+        // Files from before there were other members, with an empty disk. A recovered store was meant to run.
+        let is_here = |row: &&Member| row.client_urls.iter().any(|url| self.options.own.client_urls.contains(url));
+        if let Some(row) = witness.missed.iter().find(is_here).filter(|_| self.state.former_clusters.is_empty()) {
+            self.handle_call_as_member(row.id, witness.cluster);
         }
         let stops_on_the_answer =
             self.state.former_clusters.contains(&witness.cluster) && !witness.second_stores.contains(&cluster);

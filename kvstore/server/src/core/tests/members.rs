@@ -300,6 +300,26 @@ fn a_copy_without_a_peer_port_stops_on_the_statement_of_a_member() {
     assert_eq!(copy.core.stopped, Some(Halt::ForgottenMembers { member: 1, witness: 2 }));
 }
 
+/// Regression: a server with files from before there were others, and an empty disk, took writes as a store of its own.
+#[test]
+fn a_new_store_at_the_address_of_a_member_stops_unless_it_was_recovered() {
+    let mut three = Three::new(None);
+    let [leader, _, away] = three.roles();
+    three.change = Box::new(move |message| ![message.from, message.to].contains(&id(away)));
+    three.pass(Duration::from_secs(5));
+    let witness = &mut three.machines[leader];
+    witness.core.state.members.rows.iter_mut().for_each(|row| row.client_urls = vec![format!("m{}", row.id)]);
+    let halt = |at: usize, former_clusters: Vec<u64>| {
+        let mut store = Machine::with(State::new(8, 9), HardState::default(), Vec::new());
+        store.core.state.former_clusters = former_clusters;
+        store.core.options.own.client_urls = vec![format!("m{}", id(at))];
+        tell(&mut store.core, witness);
+        store.core.stopped
+    };
+    assert_eq!(halt(away, Vec::new()), Some(Halt::InPlaceOfMember { member: id(away), cluster: 7 }));
+    assert_eq!((halt(away, vec![5]), halt(leader, Vec::new())), (None, None));
+}
+
 /// Regression: the images of two replaced servers elected a leader, under the ID of the real store. One that stopped left its majority running.
 #[test]
 fn the_image_of_a_removed_member_stops_and_names_its_peers() {
