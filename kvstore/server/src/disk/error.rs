@@ -33,6 +33,19 @@ pub(crate) enum DiskError {
         /// The problem.
         what: String,
     },
+    /// The newest segment of the log is gone.
+    #[error(
+        "{} is missing, and had the latest writes: put it back, replace the member if the others work, or restore a snapshot. An only \
+         member goes on without those writes once you remove {}",
+        path.display(),
+        note.display()
+    )]
+    LostEnd {
+        /// The segment.
+        path: PathBuf,
+        /// The file that tells of it.
+        note: PathBuf,
+    },
     /// The format is from a later release, or unknown.
     #[error(
         "{} has format version {found}, and this release reads version {known}: start the release that wrote it, or a newer \

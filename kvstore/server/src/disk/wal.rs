@@ -13,7 +13,7 @@
 //! - A segment is full of synced zeros before its name says that it is in use. A sector that a crash lost is therefore a
 //!   sector of zeros, and `replay/tail.rs` can tell what a lost sync leaves from what only damage leaves.
 //! - A segment's header says where the one before it ended and which batch comes next: a log that lost its tail, or a
-//!   segment in its middle, does not read as a shorter log.
+//!   segment in its middle, does not read as a shorter log. Nor does one that lost its newest segment, by [`newest`].
 //!
 //! Deliberately absent: compression and an index. Entries are read once, at the start; later only their checksums are.
 
@@ -21,6 +21,7 @@ mod active;
 mod batch;
 mod housekeeping;
 mod needed;
+mod newest;
 mod options;
 mod record;
 mod replay;
@@ -106,6 +107,7 @@ impl Wal {
         let header = Header::first(identity, options.segment_bytes);
         let mut housekeeping = Housekeeping::new(&files, dir, &options);
         housekeeping.sweep()?;
+        newest::forget(&files, dir)?;
         let active = Active::begin(&files, dir, housekeeping.take(header.capacity)?, header)?;
         let batch = Batch::new(header.identity, header.first_batch);
         let dir = dir.to_owned();
@@ -139,6 +141,7 @@ impl Wal {
         let housekeeping = Housekeeping::new(&files, dir, &options);
         housekeeping.sweep()?;
         let mut read = replay::read(&files, dir, after_index)?;
+        newest::check(&files, dir, read.header.sequence)?;
         let file = read.make_durable(&files, dir)?;
         let active = Active { file, path: read.path, header: read.header, end: read.end, last_index: read.last_index };
         let mut wal = Self {
@@ -321,7 +324,7 @@ impl Wal {
         let full = std::mem::replace(&mut self.active, next);
         self.sealed.push(Sealed { path: full.path, last_index: full.last_index });
         self.needed.set(extent(&self.active, self.sealed.len()));
-        Ok(())
+        newest::note(&self.files, &self.dir, self.active.header.sequence)
     }
 
     fn capacity_for(&self, needed: u64) -> u64 {

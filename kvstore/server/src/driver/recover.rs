@@ -96,7 +96,9 @@ impl RecoverError {
     /// Whether the files themselves are at fault, and not a disk that is full or fails for a while.
     pub fn is_damage(&self) -> bool {
         match self {
-            Self::Disk(error) => matches!(error.downcast_ref(), Some(DiskError::Damaged { .. })),
+            Self::Disk(error) => {
+                matches!(error.downcast_ref(), Some(DiskError::Damaged { .. } | DiskError::LostEnd { .. }))
+            }
             Self::Checkpoint { .. } | Self::Raft(_) => true,
             _ => false,
         }

@@ -11,6 +11,7 @@ use super::{
     cluster::{Cluster, eventually},
     value,
 };
+use crate::server::chain;
 
 const FIRST_SEGMENT: &str = "wal/0000000000000001.wal";
 
@@ -50,6 +51,26 @@ async fn a_member_whose_oldest_segment_is_deleted_says_so() {
     }
     fs::remove_file(log.join("0000000000000001.wal")).unwrap();
     tells_of_lost_files(&mut client).await;
+}
+
+/// Regression: it started on the older segments, and was healthy without acknowledged writes.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_its_newest_segment_starts_only_when_told_to() {
+    let mut cluster = Cluster::found(1, |_, _| {});
+    let (mut client, log) = (cluster.client(0).await, cluster.configs[0].data_dir.join("wal"));
+    client.put("k", "early", None).await.unwrap();
+    while !log.join("0000000000000003.wal").exists() {
+        client.put("filler", vec![0; 300_000], None).await.unwrap();
+    }
+    client.put("k", "late", None).await.unwrap();
+    cluster.kill(0);
+    fs::remove_file(log.join("0000000000000003.wal")).unwrap();
+    let refusal = chain(&cluster.start(0).unwrap_err());
+    assert!(refusal.contains("3.wal is missing") && refusal.contains("wal/newest-is-3"), "{refusal}");
+    assert!(kvstore_server::inspect(&cluster.configs[0].data_dir).is_err_and(|error| error.is_damage()));
+    fs::remove_file(log.join("newest-is-3")).unwrap();
+    cluster.start(0).unwrap();
+    assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "early");
 }
 
 #[derive(Debug, Clone, Copy)]
