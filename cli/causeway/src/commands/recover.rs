@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bootstrap::{Answering, DataState, EtcdOptions, Layout, SetupOptions, files};
+use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
@@ -147,6 +147,9 @@ impl Recovery {
         bootstrap::check_set_up(layout, options)?;
         let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
         let data = super::downgrade::data_dir(layout)?;
+        if !matches!(source, Source::Snapshot(_)) && rescue::only_copy(&data).exists() {
+            rescue::check_none_is_left(Survey::take(layout).await?.members.iter().find(|member| member.is_own), &data)?;
+        }
         let saved = match &source {
             Source::OwnData => {
                 ensure!(
@@ -284,12 +287,13 @@ impl Recovery {
         };
         match rescued {
             None => self.change_data()?,
-            Some(file) => {
-                self.go_on_from_files_or(&file)
-                    .with_context(|| format!("the member's data is also in {}", file.display()))?;
-                files::remove(&file)?;
-            }
+            Some(file) => self.go_on_from_files_or(&file)?,
         }
+        let only_copy = rescue::only_copy(&self.data);
+        if matches!(&self.source, Source::Snapshot(file) if is_same_file(file, &only_copy)) {
+            files::remove(&only_copy)?;
+        }
+        files::remove(&rescue::spare(&self.data))?;
         eprintln!(
             "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
              --server`, with the token of `causeway token --server`"
@@ -299,17 +303,18 @@ impl Recovery {
 
     /// `rescued` is a snapshot of what the member had in memory.
     fn go_on_from_files_or(&mut self, rescued: &Path) -> Result<()> {
+        let only_copy = rescue::only_copy(&self.data);
         // What is left of lost files may load, and lack the end of the log.
-        let has_lost_files = self.running.as_ref().is_some_and(|own| own.data == DataState::OnlyInMemory);
-        if !has_lost_files {
+        if rescued != only_copy {
             match self.change_data() {
                 Err(error) if error.downcast_ref().is_some_and(RecoverError::is_damage) => {}
-                done => return done,
+                done => return done.with_context(|| format!("the member's data is also in {}", rescued.display())),
             }
+            std::fs::rename(rescued, &only_copy).with_context(|| format!("rename {}", rescued.display()))?;
         }
         eprintln!("the member's files cannot be used, so the store goes on from what it had in memory");
-        self.source = Source::Snapshot(rescued.to_owned());
-        self.change_data()
+        self.source = Source::Snapshot(only_copy.clone());
+        self.change_data().with_context(|| format!("go on by `causeway recover --snapshot {}`", only_copy.display()))
     }
 
     /// [`carry_out`](Self::carry_out) without the rescue, and without a word of other servers.
@@ -328,7 +333,9 @@ impl Recovery {
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
-            if done.as_ref().is_err_and(|error| !runs_by_hand(error)) && kvstore_server::has_member(&self.data)? {
+            let may_start =
+                done.as_ref().is_err_and(|error| !runs_by_hand(error)) && !rescue::only_copy(&self.data).exists();
+            if may_start && kvstore_server::has_member(&self.data)? {
                 // The first error is the one to tell.
                 drop(bootstrap::enable(&[UNIT]));
             }
@@ -375,6 +382,10 @@ impl Recovery {
     }
 }
 
+fn is_same_file(one: &Path, other: &Path) -> bool {
+    matches!((one.canonicalize(), other.canonicalize()), (Ok(one), Ok(other)) if one == other)
+}
+
 /// A server whose files name no others cannot ask them, but they have called it.
 fn stopped_by_unknown_store(layout: &Layout, data: &Path) -> Option<String> {
     (!bootstrap::may_have_other_servers(layout) && kvstore_server::is_retired(data)).then(|| {
@@ -400,7 +411,13 @@ async fn stored_position(data: &Path) -> Result<Position> {
                 return Ok(Position { cluster_id, revision, log_end: Some(log_end) });
             }
             Err(error) => {
-                return Err(error).context("nothing is changed: use another server, or give --snapshot or --empty");
+                let spare = rescue::spare(data);
+                let left = spare
+                    .exists()
+                    .then(|| format!("; an earlier run has saved {}", spare.display()))
+                    .unwrap_or_default();
+                return Err(error)
+                    .context(format!("nothing is changed: use another server, or give --snapshot or --empty{left}"));
             }
         }
     }

@@ -87,7 +87,12 @@ pub(super) fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway status | grep KVStore || true", |status| !status.contains("Ok"))?;
     says(a1, "causeway status --brief || true", |status| status.contains("has lost its files"))?;
     refuses(a1, "causeway token --server", "nothing is changed: the store would restart")?;
-    a1.run("causeway recover; test ! -e /var/lib/causeway-store.rescued")?;
+    // Regression: a run that had failed started the member on what was left, and the next one overwrote the snapshot.
+    a1.run("mkdir /var/lib/causeway-store/restoring; mount -t tmpfs busy /var/lib/causeway-store/restoring")?;
+    refuses(a1, "causeway recover", "go on by `causeway recover --snapshot /var/lib/causeway-store.rescued`")?;
+    a1.run("umount /var/lib/causeway-store/restoring")?;
+    refuses(a1, "causeway recover", "nothing is changed: an earlier run has saved")?;
+    a1.run("cd /var/lib; causeway recover --snapshot causeway-store.rescued; test ! -e causeway-store.rescued -a ! -e causeway-store.spare")?;
     has_value(a1, "second")
 }
 

@@ -1,15 +1,37 @@
-//! Keeps what a running member has in memory. Its files may be damaged or incomplete, which shows only once it has stopped.
+//! Keeps what a running member has in memory. Its files may be damaged or incomplete, which may show only once it has stopped.
 
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context, Result};
+use anyhow::{Context, Result, ensure};
 use bootstrap::{Answering, DataState, Layout};
 use kvstore_server::private_file::PrivateFile;
 use kvstore_server::snapshot;
 
+/// The snapshot of a member whose files cannot be used. While it is there, nothing goes on from those.
+pub(super) fn only_copy(data: &Path) -> PathBuf {
+    data.with_extension("rescued")
+}
+
+/// The snapshot of a member whose files may be whole.
+pub(super) fn spare(data: &Path) -> PathBuf {
+    data.with_extension("spare")
+}
+
+/// Refuses to pass over what a failed run has left. A member that still has only its memory has all that the file has.
+pub(super) fn check_none_is_left(own: Option<&Answering>, data: &Path) -> Result<()> {
+    let file = only_copy(data);
+    ensure!(
+        !file.exists() || own.is_some_and(|own| own.data == DataState::OnlyInMemory),
+        "nothing is changed: an earlier run has saved this member's data, whose files could not be used. Go on by `causeway recover \
+         --snapshot {}`, or remove that file to give it up",
+        file.display()
+    );
+    Ok(())
+}
+
 /// Returns the snapshot. Without room for one, only a member that knows of no fault may be stopped.
 pub(super) async fn save(layout: &Layout, own: &Answering, data: &Path) -> Result<Option<PathBuf>> {
-    let path = data.with_extension("rescued");
+    let path = if own.data == DataState::OnlyInMemory { only_copy(data) } else { spare(data) };
     let saving = async {
         let mut file = PrivateFile::create_beside(&path)?;
         bootstrap::save_snapshot_of(layout, &own.host, &mut file).await?;
