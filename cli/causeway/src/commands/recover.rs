@@ -412,10 +412,11 @@ async fn stored_position(data: &Path) -> Result<Position> {
             }
             Err(error) => {
                 let spare = rescue::spare(data);
-                let left = spare
-                    .exists()
-                    .then(|| format!("; an earlier run has saved {}", spare.display()))
-                    .unwrap_or_default();
+                let left = if spare.exists() {
+                    format!("; an earlier run has saved {}", spare.display())
+                } else {
+                    String::new()
+                };
                 return Err(error)
                     .context(format!("nothing is changed: use another server, or give --snapshot or --empty{left}"));
             }
