@@ -91,7 +91,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     }
     let store_goes_on = has_other_servers || layout.has_own_etcd();
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
-    let store_data = super::downgrade::data_dir(&layout).ok().filter(|chosen| *chosen != layout.store_data);
+    // Of a symbolic link, only the link is removed.
+    let store_data = super::downgrade::data_dir(&layout).ok().and_then(|chosen| chosen.canonicalize().ok());
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
     tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
     let socket = path("socket-path", api::paths::SOCKET);
@@ -134,8 +135,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     encryption::remove_all()?;
     remove_state(&options)?;
     bootstrap::forget_cluster(&layout)?;
-    if let Some(chosen) = store_data.filter(|chosen| chosen.exists()) {
-        eprintln!("warning: remove the store's files in {} (data-dir): they hold the cluster's keys", chosen.display());
+    if let Some(chosen) = store_data.filter(|chosen| chosen.read_dir().is_ok_and(|mut left| left.next().is_some())) {
+        eprintln!("warning: remove the store's files in {}: they hold the cluster's keys", chosen.display());
     }
     let manifests = layout.config.join("manifests");
     print(&format!("This host has left cluster {}. The files in {} stay.\n", member.own.name, manifests.display()))?;
