@@ -84,6 +84,8 @@ pub struct MemberCount {
     pub all: usize,
     /// Those of other servers.
     pub others: usize,
+    /// This server's own does not vote.
+    pub is_learner: bool,
 }
 
 /// Lets this server's store have further members, and returns the token for them. The flag says that the store must be
@@ -222,7 +224,8 @@ pub async fn use_own_store(layout: &Layout, address: Ipv4Addr, wait: Duration) -
 pub async fn count_members(layout: &Layout) -> Result<MemberCount> {
     let (list, own) = (members(layout).await?, OwnMember::read(layout)?);
     let others = list.members().iter().filter(|member| !own.is(member)).count();
-    Ok(MemberCount { all: list.members().len(), others })
+    let is_learner = list.members().iter().any(|member| own.is(member) && member.is_learner());
+    Ok(MemberCount { all: list.members().len(), others, is_learner })
 }
 
 /// Fails if a host runs a member of the store, and so has the key of root.

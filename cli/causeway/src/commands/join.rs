@@ -87,7 +87,7 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
     }
     let members = bootstrap::count_members(&layout).await?;
     eprintln!("this host is a server, and the store has {} members", members.all);
-    if members.all % 2 == 0 {
+    if members.is_learner && members.all % 2 == 0 {
         eprintln!("its member votes once there is one more: only an odd number of voters survives more failures");
     }
     Ok(ExitCode::SUCCESS)
