@@ -289,16 +289,24 @@ impl Recovery {
             None => self.change_data()?,
             Some(file) => self.go_on_from_files_or(&file)?,
         }
-        let only_copy = rescue::only_copy(&self.data);
-        if matches!(&self.source, Source::Snapshot(file) if is_same_file(file, &only_copy)) {
-            files::remove(&only_copy)?;
-        }
-        files::remove(&rescue::spare(&self.data))?;
+        self.remove_needless_rescue()?;
         eprintln!(
             "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
              --server`, with the token of `causeway token --server`"
         );
         Ok(())
+    }
+
+    /// A saved memory that the store has not gone on from may be the only copy of its writes.
+    fn remove_needless_rescue(&self) -> Result<()> {
+        match &self.source {
+            Source::OwnData => files::remove(&rescue::spare(&self.data)),
+            Source::Snapshot(used) => {
+                let saved = [rescue::only_copy(&self.data), rescue::spare(&self.data)];
+                saved.iter().filter(|file| is_same_file(used, file)).try_for_each(|file| files::remove(file))
+            }
+            Source::Nothing => Ok(()),
+        }
     }
 
     /// `rescued` is a snapshot of what the member had in memory.

@@ -92,7 +92,11 @@ pub(super) fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
     refuses(a1, "causeway recover", "go on by `causeway recover --snapshot /var/lib/causeway-store.rescued`")?;
     a1.run("umount /var/lib/causeway-store/restoring")?;
     refuses(a1, "causeway recover", "nothing is changed: an earlier run has saved")?;
-    a1.run("cd /var/lib; causeway recover --snapshot causeway-store.rescued; test ! -e causeway-store.rescued -a ! -e causeway-store.spare")?;
+    // The spare snapshot of an interrupted run may be the only copy, so a restore of another file leaves it.
+    a1.run(
+        "cd /var/lib; test ! -e causeway-store.spare; touch causeway-store.spare
+         causeway recover --snapshot causeway-store.rescued; test ! -e causeway-store.rescued; rm causeway-store.spare",
+    )?;
     has_value(a1, "second")
 }
 
