@@ -127,7 +127,8 @@ fn is_taken_by_backend<F: FamilyMaps>(packet: &mut Packet<F>, scope: u8) -> bool
 fn allocate<F: FamilyMaps>(skb: Skb, packet: &mut Packet<F>, scope: u8) -> bool {
     let found = (0..TRIES).any(|_| {
         packet.target.sport = random();
-        !is_taken(packet, scope)
+        // The flow's own port is taken too, if only by its backend.
+        packet.target.sport != packet.sport && !is_taken(packet, scope)
     });
     let seed = Seed { other_port: packet.target.sport, rev_nat: packet.rev_nat, ..Seed::new(CtScope::PORT) };
     found && ct::create(skb, packet, clock::now(), seed).is_ok()

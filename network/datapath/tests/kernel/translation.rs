@@ -1,11 +1,11 @@
 //! What a translation must also get right: ICMP errors, colliding ports, affinity, and the sums of network cards.
 
 use crate::{
-    fixture::{CLIENT, FAMILIES, Node, REDIRECT, SERVER, at, on_node, on_node_with, remote_ip, world_ip},
+    fixture::{CLIENT, FAMILIES, Node, REDIRECT, SERVER, V4, at, on_node, on_node_with, remote_ip, world_ip},
     packet::{ACK, RST, SYN, bare_syn, echo, frame, look, quoted, tcp, udp, unreachable},
     services::{frontend, serve, udp_of, vip},
 };
-use datapath::{MapId, Program, kernel::Kernel, plan::service::Services};
+use datapath::{MapId, Program, conntrack, kernel::Kernel, plan::service::Services};
 use ebpf_abi::{AffinityEntry, Plain};
 use model::{Direction, PortProto, Protocol};
 use std::{collections::BTreeSet, net::SocketAddr};
@@ -91,6 +91,24 @@ fn a_stray_datagram_of_the_backend_does_not_take_over_a_flow_to_its_service() {
     });
 }
 
+/// Regression: one in 32,768 such flows drew its own port, and got the answers from the backend's address.
+#[test]
+fn a_flow_that_needs_another_port_never_draws_its_own() {
+    on_node("drawn ports", |node| {
+        let mut services = open(node);
+        node.allow(CLIENT, Direction::Ingress, SERVER, PortProto::new(40_000, Protocol::Udp));
+        let (client, backend, front) = (at(node.client_ip(V4), 40_000), at(node.server_ip(V4), 8000), at(vip(V4), 80));
+        serve(node, &mut services, &udp_of(frontend(front, &[backend], &[])));
+        let (stray, request) = (udp(backend, client), udp(client, front));
+        // --long: 300,000 drawn ports instead of 300, which is enough to meet each one.
+        for _ in 0..std::env::var_os("CAUSEWAY_TEST_LONG").map_or(300, |_| 300_000) {
+            node.server_sends(&stray);
+            assert_ne!(look(&node.client_sends(&request).packet).src, client);
+            conntrack::delete_flows_of(&mut node.kernel, &[client.ip()]).unwrap();
+        }
+    });
+}
+
 #[test]
 fn a_service_without_backends_refuses_and_every_service_answers_pings() {
     on_node("answers", |node| {
@@ -155,7 +173,7 @@ fn a_client_keeps_its_backend_until_the_timeout_or_until_the_service_loses_it() 
 fn age_affinity(node: &mut Node, secs: u64) {
     for (key, value) in node.kernel.dump(MapId::Affinity).unwrap() {
         let mut entry = AffinityEntry::from_bytes(&value).unwrap();
-        entry.last_used -= ebpf_abi::ticks(secs, datapath::conntrack::hz().unwrap());
+        entry.last_used -= ebpf_abi::ticks(secs, conntrack::hz().unwrap());
         node.kernel.update(MapId::Affinity, &[(key, entry.as_bytes().to_vec())]).unwrap();
     }
 }
