@@ -102,6 +102,15 @@ pub(crate) async fn start(
     }
     cluster.import_ips(tables.ips.write.clone());
 
+    let reservation = identity_allocator::ReservationInputs {
+        identities: tables.identities.read.clone(),
+        alarms: tables.alarms.read.clone(),
+        store_unknown: reflector::store_unknown_alarm::<reflector::IdentityDecode>(&args.own.name),
+        store: Arc::clone(&cluster.backend),
+        cluster: args.own.name.clone(),
+        range: layout.allocation_range(args.own.id),
+    };
+    tasks.spawn("identity-reservation", identity_allocator::run_reservation(reservation));
     let allocator = identity_allocator::Inputs {
         requests: tables.requests.read.clone(),
         identities: tables.identities.read.clone(),

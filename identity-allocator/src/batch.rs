@@ -62,7 +62,7 @@ mod tests {
 
     fn attempt(labels: &str, number: u32) -> Attempt {
         let labels = wire::labels::decode("", labels.as_bytes()).unwrap();
-        Attempt { labels, number: NumericIdentity::new(number), mode: Mode::New, users: Users::Nobody }
+        Attempt { labels, number: NumericIdentity::new(number), mode: Mode::New, users: Users::Nobody, reservation: 0 }
     }
 
     fn sizes(mut due: VecDeque<Attempt>) -> Vec<usize> {

@@ -8,9 +8,11 @@ use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
+use kvstore::Revision;
 use model::{Labels, NumericIdentity};
 use runtime::Backoff;
 use tables::Grant;
+use wire::own::Reservation;
 
 pub use self::attempt::{Attempt, Mode, Outcome, Users};
 
@@ -58,6 +60,8 @@ pub struct Core {
     /// Numbers that were rejected because the operator deleted them recently. They are only tried again if no other
     /// number is free.
     collected: BTreeSet<NumericIdentity>,
+    /// The store's reservation as it was last read, with its revision.
+    reservation: Option<(Revision, Reservation)>,
     synced: bool,
     /// Whether the last search found no free number, and none has become free since. Then another search is pointless.
     exhausted: bool,
@@ -115,6 +119,7 @@ impl Core {
             known: BTreeMap::new(),
             by_labels: BTreeSet::new(),
             collected: BTreeSet::new(),
+            reservation: None,
             synced: false,
             exhausted: false,
             random: seed | 1,
@@ -185,6 +190,11 @@ impl Core {
         }
     }
 
+    /// Records which numbers the store has reserved. The driver reads that after [`Outcome::Outdated`].
+    pub fn handle_reservation(&mut self, reservation: Option<(Revision, Reservation)>) {
+        self.reservation = reservation;
+    }
+
     /// Records that all numbers in the store at the start have been reported.
     pub fn handle_synced(&mut self, now: Instant) {
         if std::mem::replace(&mut self.synced, true) {
@@ -244,6 +254,8 @@ impl Core {
             // unused.
             Outcome::Missing => self.attempt(labels, attempt.number, Mode::Recreate, Users::All),
             Outcome::Freed => self.handle_freed(now, &attempt),
+            // This is no failure, so the next choice is again the one that other nodes make.
+            Outcome::Outdated => self.set_phase(&labels, Phase::Waiting(now + BACKOFF)),
             Outcome::Locked => self.refused(now, &labels, "another node or the operator holds a lock on them"),
             Outcome::Taken | Outcome::Different => {
                 self.refused(now, &labels, &format!("identity {} was given to other labels", attempt.number));
@@ -342,7 +354,9 @@ impl Core {
             false => Users::One(key.clone()),
         };
         let next = match (oldest, in_range().next()) {
-            (Some(((_, number), key)), _) => Attempt { number, mode: Mode::Known, users: one(number, key), labels },
+            (Some(((_, number), key)), _) => {
+                Attempt { number, mode: Mode::Known, users: one(number, key), ..failed.clone() }
+            }
             (None, None) => Attempt { users: former_users(users, failed.mode), ..failed.clone() },
             // The master key may exist, but our watch has not shown it yet. So wait once before creating it.
             (None, Some((number, key))) => {
@@ -351,21 +365,25 @@ impl Core {
                 if !again {
                     return self.back_off(now, &labels);
                 }
-                Attempt { number: *number, mode: Mode::Recreate, users: one(*number, key), labels }
+                Attempt { number: *number, mode: Mode::Recreate, users: one(*number, key), ..failed.clone() }
             }
         };
         match next == failed {
             // There are more users than the transaction returned.
             true => self.back_off(now, &next.labels),
-            false => self.attempt(next.labels, next.number, next.mode, next.users),
+            false => self.send(next),
         }
     }
 
     fn attempt(&mut self, labels: Labels, number: NumericIdentity, mode: Mode, users: Users) {
-        let Some(set) = self.sets.get(&labels) else { return };
-        let attempt = Attempt { labels: labels.clone(), number, mode, users };
+        let reservation = self.reservation.as_ref().map_or(0, |(revision, _)| *revision);
+        self.send(Attempt { labels, number, mode, users, reservation });
+    }
+
+    fn send(&mut self, attempt: Attempt) {
+        let Some(set) = self.sets.get(&attempt.labels) else { return };
         if set.phase != Phase::Trying(attempt.clone()) {
-            self.set_phase(&labels, Phase::Trying(attempt.clone()));
+            self.set_phase(&attempt.labels, Phase::Trying(attempt.clone()));
             self.effects.push_back(Effect::Try(attempt));
         }
     }

@@ -8,12 +8,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kvstore::{Backend, Cause, Error, LeaseId, Leases, TxnResult};
+use kvstore::{Backend, Cause, Error, LeaseId, Leases, Revision, TxnResult};
 use model::{ClusterName, Labels, Source};
 use statedb::{Change, Reader, Writer};
 use tables::{Identity, IdentityGrant, IdentityRequest};
+use wire::own::Reservation;
 
-use crate::{Attempt, Core, Effect, Outcome, batch, numbers_file, txn};
+use crate::{Attempt, Core, Effect, Outcome, batch, numbers_file, reservation, txn};
 
 /// Maximum number of concurrent transactions. Attempts that arrive meanwhile go into the next one. With two
 /// transactions, the nodes' attempts would split into two halves, and each log sync of the store would serve only half
@@ -47,6 +48,12 @@ pub struct Inputs {
     pub node_ip: IpAddr,
     /// The file in which the numbers in use are saved.
     pub file: PathBuf,
+}
+
+struct Answered {
+    outcomes: Vec<(Attempt, Outcome)>,
+    /// What the store has now, if an attempt was outdated.
+    reservation: Option<Option<(Revision, Reservation)>>,
 }
 
 /// Runs until the future is dropped.
@@ -112,13 +119,16 @@ pub async fn run(inputs: Inputs) {
             save_at = now + SAVE_INTERVAL.max((runtime::now() - began) * SAVE_SHARE);
         }
         while out.len() < AT_ONCE && !due.is_empty() {
-            out.push(attempt_all(&inputs, batch::next(&mut due)));
+            out.push(answer(&inputs, batch::next(&mut due)));
         }
         let timeout = [core.poll_timeout(), (core.held_version() != saved).then_some(save_at)];
         let timeout = timeout.into_iter().flatten().min();
         tokio::select! {
             Some(answered) = out.next() => {
-                for (attempt, outcome) in answered {
+                if let Some(reservation) = answered.reservation {
+                    core.handle_reservation(reservation);
+                }
+                for (attempt, outcome) in answered.outcomes {
                     core.handle_outcome(runtime::now(), attempt, outcome);
                 }
             }
@@ -134,6 +144,19 @@ pub async fn run(inputs: Inputs) {
             () = runtime::sleep_until(timeout) => {}
         }
     }
+}
+
+async fn answer(inputs: &Inputs, attempts: Vec<Attempt>) -> Answered {
+    let mut outcomes = attempt_all(inputs, attempts).await;
+    if outcomes.iter().all(|(_, outcome)| *outcome != Outcome::Outdated) {
+        return Answered { outcomes, reservation: None };
+    }
+    let read = reservation::read(&*inputs.store, &inputs.cluster).await;
+    if let Err(error) = &read {
+        let outdated = outcomes.iter_mut().filter(|(_, outcome)| *outcome == Outcome::Outdated);
+        outdated.for_each(|(_, outcome)| *outcome = Outcome::Failed(error.full()));
+    }
+    Answered { outcomes, reservation: read.ok() }
 }
 
 /// Runs all attempts in one transaction. If the store rejects it, for example because of its own limits, runs them one

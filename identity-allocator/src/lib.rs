@@ -10,6 +10,9 @@
 //! used, as in Cilium. Nodes that allocate for the same labels at the same time try the same number first, so each of
 //! them needs only one request. Attempts that arrive during a request are combined in the next one.
 //!
+//! A store that was restored lacks numbers that pods still have. They are reserved ([`run_reservation`]), and the transaction
+//! for a new number checks that its node has seen the reservation.
+//!
 //! CIDRs, DNS names and nodes that policies name also get identity numbers ([`LocalIdentities`]). These are valid on this
 //! node only, so they need no store.
 //!
@@ -21,8 +24,10 @@ mod core;
 mod driver;
 mod local;
 mod numbers_file;
+mod reservation;
 mod txn;
 
 pub use self::core::{Attempt, Core, Effect, Mode, Outcome, Users};
 pub use driver::{Inputs, run};
 pub use local::{LocalIdentities, LocalInputs, LocalOp, run_local};
+pub use reservation::{ReservationInputs, run_reservation};

@@ -19,6 +19,7 @@ const NUMBER_LOCKS: usize = 1;
 const MASTER: usize = 2;
 const USERS: usize = 3;
 const FREED: usize = 4;
+const RESERVATION: usize = 5;
 
 /// Maximum number of slave keys that a failed transaction returns. If there are more, the others are assumed to be like
 /// these.
@@ -42,7 +43,7 @@ pub(crate) fn build(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, l
 }
 
 /// The queries that find the reason for a failure.
-fn looks(attempt: &Attempt, cluster: &ClusterName) -> [Op; 5] {
+fn looks(attempt: &Attempt, cluster: &ClusterName) -> [Op; 6] {
     let look = |range: Range, limit| Op::Range(range.limit(limit));
     [
         look(Range::prefix(locks(attempt)), 1),
@@ -50,7 +51,13 @@ fn looks(attempt: &Attempt, cluster: &ClusterName) -> [Op; 5] {
         look(Range::key(identity::id_key(attempt.number)), 1),
         look(Range::prefix(identity::value_prefix(&attempt.labels)), MAX_USERS),
         look(Range::key(own::freed_key(cluster, attempt.number)), 1),
+        // The value may be too large to come back with each attempt of a batch.
+        Op::Txn(Txn::when([same_reservation(attempt, cluster)])),
     ]
+}
+
+fn same_reservation(attempt: &Attempt, cluster: &ClusterName) -> Compare {
+    Compare::ModRevision(own::reservation_key(cluster).into(), attempt.reservation)
 }
 
 fn locks(attempt: &Attempt) -> Bytes {
@@ -76,6 +83,9 @@ fn branch(attempt: &Attempt, cluster: &ClusterName, node_ip: IpAddr, lease: Leas
             compares.push(Compare::Version(freed, 0));
             puts.push(Op::put(master, value, None));
         }
+    }
+    if *mode == Mode::New {
+        compares.push(same_reservation(attempt, cluster));
     }
     let text: Bytes = identity::encode_number(*number).into();
     compares.push(match &attempt.users {
@@ -132,10 +142,12 @@ pub(crate) fn outcome(attempt: &Attempt, succeeded: bool, results: &[OpResult]) 
         Users::Former { number, key: Some(key) } => one_has(*number, key),
     };
     let has_ours = found(MASTER).iter().any(|kv| kv.value == ours);
+    let is_outdated = matches!(results.get(RESERVATION), Some(OpResult::Txn { succeeded: false, .. }));
     match attempt.mode {
         Mode::Known if found(MASTER).is_empty() => Outcome::Missing,
         Mode::Known if !has_ours => Outcome::Different,
         _ if !as_meant => Outcome::Users(users),
+        Mode::New if is_outdated => Outcome::Outdated,
         Mode::Recreate if has_ours => Outcome::Different,
         _ if found(MASTER).is_empty() && !found(FREED).is_empty() => Outcome::Freed,
         _ => Outcome::Taken,

@@ -1,4 +1,4 @@
-//! Tests the allocator with a slow store.
+//! Tests the allocators of several nodes with one store.
 #![expect(clippy::unwrap_used, reason = "a test may fail where it stands")]
 
 use std::collections::BTreeSet;
@@ -7,11 +7,11 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use identity_allocator::Inputs;
+use identity_allocator::{Inputs, ReservationInputs};
 use kvstore::{Backend, Event, Leases, fake::Fake, follow};
 use model::{ClusterName, Labels, NumericIdentity, Source};
 use statedb::{Reader, Writer, table};
-use tables::{Grant, Identity, IdentityGrant, IdentityRequest, Origin};
+use tables::{Alarm, Grant, Identity, IdentityGrant, IdentityRequest, Origin};
 use wire::identity;
 
 const SETS: usize = 128;
@@ -120,4 +120,38 @@ async fn nodes_that_begin_with_the_same_labels_need_one_request_each() {
     let numbers: BTreeSet<NumericIdentity> = tables.iter().flat_map(|(_, granted)| numbers(granted)).collect();
     assert_eq!(numbers.len(), 1, "one label set has one number: {numbers:?}");
     assert_eq!(transactions(&fake), usize::from(NODES), "nobody had to ask twice");
+}
+
+/// Regression: a new node gave other labels the number of a pod whose node was not back yet.
+#[tokio::test(start_paused = true)]
+async fn a_new_node_avoids_the_numbers_that_another_knows_from_a_former_store() {
+    let folder = tempfile::tempdir().unwrap();
+    let number_in = async |store: &Arc<dyn Backend>, node_number| {
+        let (running, (wanted, granted)) = node(store, folder.path(), node_number);
+        wanted.upsert(IdentityRequest { labels: labels(0) });
+        tokio::select! {
+            () = running => unreachable!("it never ends"),
+            _ = granted.wait_for(|granted| granted.len() == 1) => numbers(&granted)[0],
+        }
+    };
+    let new_store = || Arc::new(Fake::new()) as Arc<dyn Backend>;
+    let preferred = number_in(&new_store(), 1).await;
+
+    let (store, cluster) = (new_store(), "east".parse::<ClusterName>().unwrap());
+    let ((known, identities), (raised, alarms)) = (table(), table());
+    let origin = Origin::new(Source::Restored, cluster.clone());
+    known.upsert(Identity { id: preferred, labels: labels(1), origin, create_revision: 9 });
+    raised.upsert(Alarm::new("unknown", ""));
+    let key = wire::own::reservation_key(&cluster);
+    let (range, store_unknown) = (65_536..=131_071, "unknown".into());
+    let inputs = ReservationInputs { identities, alarms, store_unknown, store: Arc::clone(&store), cluster, range };
+    tokio::spawn(identity_allocator::run_reservation(inputs));
+    tokio::time::sleep(DELAY).await;
+    assert_eq!(number_in(&store, 2).await.get(), preferred.get() + 1);
+
+    // A second restore, with a number of its snapshot.
+    store.put(key.clone().into(), "partial 65536".into(), None).await.unwrap();
+    tokio::time::sleep(Duration::from_secs(11)).await;
+    let stored = store.range(kvstore::Range::key(key)).await.unwrap().kvs;
+    assert_eq!(stored[0].value, format!("complete 65536 {preferred}"));
 }

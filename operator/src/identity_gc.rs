@@ -8,6 +8,7 @@
 //! number is not assigned again for as long as an allocator may still believe that it exists.
 
 mod driver;
+mod reservation;
 mod txn;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

@@ -1,6 +1,7 @@
 //! A transaction that tries to use a number, and its result.
 
 use bytes::Bytes;
+use kvstore::Revision;
 use model::{Labels, NumericIdentity};
 
 /// One transaction that tries to use a number.
@@ -15,6 +16,8 @@ pub struct Attempt {
     /// The required state of the nodes that use the labels. The number in use decides, not the newest one: when nobody
     /// uses the labels, Cilium allocates a new number even if old ones still exist.
     pub users: Users,
+    /// The revision of the store's reservation when the number was chosen; 0 if there was none. Only [`Mode::New`] needs it.
+    pub reservation: Revision,
 }
 
 /// The nodes that use a label set, and their numbers.
@@ -57,6 +60,8 @@ pub enum Outcome {
     Taken,
     /// The number was deleted recently. Other nodes may still map it to its old labels.
     Freed,
+    /// The store's reservation has changed since the number was chosen.
+    Outdated,
     /// Other nodes use the labels in a different way than required. Lists their numbers and slave keys.
     Users(Vec<(NumericIdentity, Bytes)>),
     /// The number has other labels.

@@ -1,8 +1,16 @@
 //! Chooses a number for labels that have none.
+//!
+//! The end of the range is spare: its numbers are given out last. A store that was restored from a snapshot gives them out
+//! first, until a node has told it which numbers were given out after the snapshot.
+
+use std::ops::Range;
 
 use model::{Labels, NumericIdentity};
 
 use super::Core;
+
+/// One in so many numbers is spare.
+const SPARE_SHARE: u64 = 16;
 
 // === impl Core ===
 
@@ -15,14 +23,28 @@ impl Core {
         if self.exhausted {
             return None;
         }
-        let (first, last) = (*self.range.start(), *self.range.end());
-        let size = u64::from(last - first) + 1;
-        let start = if failures == 0 { hash(labels) } else { self.random() } % size;
-        let number = |step: u64| u32::try_from((start + step) % size).ok().map(|at| NumericIdentity::new(first + at));
-        let free = |number: &NumericIdentity| {
+        let draw = if failures == 0 { hash(labels) } else { self.random() };
+        let first = *self.range.start();
+        let size = u64::from(self.range.end() - first) + 1;
+        let usual = size - size / SPARE_SHARE;
+        let reservation = self.reservation.as_ref().map(|(_, reservation)| reservation);
+        let parts = match reservation.is_none_or(|reservation| reservation.is_complete) {
+            true => [0..usual, usual..size],
+            false => [usual..size, 0..usual],
+        };
+        let is_free = |number: &NumericIdentity| {
             !self.known.contains_key(number) && !self.granted.contains_key(number) && !self.collected.contains(number)
         };
-        let found = (0..size).filter_map(number).find(free);
+        let mut free = parts
+            .into_iter()
+            .flat_map(|part| go_round(part, size, draw))
+            .filter_map(|offset| Some(NumericIdentity::new(first + u32::try_from(offset).ok()?)))
+            .filter(is_free)
+            .peekable();
+        // Most reserved numbers are not in use, so they are better than none.
+        let last_resort = free.peek().copied();
+        let is_reserved = |number: &_| reservation.is_some_and(|reservation| reservation.numbers.contains(number));
+        let found = free.find(|number| !is_reserved(number)).or(last_resort);
         if found.is_none() {
             // Recently deleted numbers may be available again at the next attempt.
             self.exhausted = std::mem::take(&mut self.collected).is_empty();
@@ -37,6 +59,14 @@ impl Core {
         self.random ^= self.random << 17;
         self.random
     }
+}
+
+/// All offsets of one part of a range of `size` numbers, from the one that `draw` points at. Where it can, that is the first
+/// choice of releases without spare numbers.
+fn go_round(part: Range<u64>, size: u64, draw: u64) -> impl Iterator<Item = u64> {
+    let within = || part.start + draw.checked_rem(part.end - part.start).unwrap_or_default();
+    let start = Some(draw % size).filter(|start| part.contains(start)).unwrap_or_else(within);
+    (start..part.end).chain(part.start..start)
 }
 
 /// FNV-1a, with a final step that mixes the high bits into the low ones. Do not change it: nodes with different

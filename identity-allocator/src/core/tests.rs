@@ -291,6 +291,31 @@ fn the_number_that_is_tried_first_never_changes() {
     bench.expect("try-New-cart=111865");
 }
 
+/// The numbers of 256 to 287 that new labels get, one after the other.
+fn order_of_numbers(reservation: Option<Reservation>) -> Vec<u32> {
+    let mut bench = Bench::new(256..=287);
+    bench.core.handle_reservation(reservation.map(|reservation| (7, reservation)));
+    bench.core.handle_synced(bench.now);
+    let take = |app: u32| {
+        bench.core.handle_request(bench.now, labels(&app.to_string()));
+        let Attempt { labels, number, .. } = bench.effects().1.remove(0);
+        bench.core.handle_known(bench.now, number, labels, 10);
+        number.get()
+    };
+    (0..32).map(take).collect()
+}
+
+#[test]
+fn spare_numbers_come_last_unless_the_store_lacks_some_that_are_in_use() {
+    let sorted = |numbers: &[u32]| Vec::from_iter(BTreeSet::from_iter(numbers.iter().copied()));
+    assert_eq!(sorted(&order_of_numbers(None)[30..]), [286, 287]);
+    let partial = Reservation { numbers: [id(260), id(287)].into(), is_complete: false };
+    let order = order_of_numbers(Some(partial.clone()));
+    assert_eq!((order[0], sorted(&order[30..])), (286, vec![260, 287]));
+    let order = order_of_numbers(Some(Reservation { is_complete: true, ..partial }));
+    assert_eq!(order[29..], [286, 260, 287]);
+}
+
 /// Regression: pods could not start while the number of their labels was in quarantine, because the same number was
 /// tried repeatedly.
 #[test]

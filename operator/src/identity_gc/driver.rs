@@ -8,7 +8,7 @@ use kvstore::{Backend, Error, LeaseId, Locks, list};
 use model::ClusterName;
 use prometheus::{GaugeVec, Opts, Registry};
 
-use super::{Collector, Effect, Found, Outcome, Pace, Unused, txn};
+use super::{Collector, Effect, Found, Outcome, Pace, Unused, reservation, txn};
 
 /// How long to wait while somebody else holds the lock on a number.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(10);
@@ -90,6 +90,9 @@ pub(crate) async fn run(inputs: Inputs) {
                 });
                 core.handle_round(runtime::now(), found.ok());
                 inputs.metrics.entries(&core);
+                if let Err(error) = reservation::limit(&*inputs.store, &inputs.cluster).await {
+                    tracing::warn!(error = error.full(), "cannot limit the time for which identities are reserved");
+                }
             }
             Some(Effect::Collect(unused)) => {
                 let outcome = match collect(&inputs, &unused, &mut freed).await {

@@ -31,6 +31,8 @@ use self::hold::Hold;
 use self::quarantine::{Kept, Quarantine};
 use crate::{BrokenRule, Decode, Decoded, DeleteHold, Evidence};
 
+const STORE_UNKNOWN: &str = "store-unknown";
+
 /// Follows one prefix.
 pub struct Core<D: Decode> {
     decode: D,
@@ -272,7 +274,7 @@ impl<D: Decode> Core<D> {
                      they were deleted",
                     self.prefix
                 );
-                self.alarm("store-unknown", message);
+                self.alarm(STORE_UNKNOWN, message);
             }
             Event::Relisted { unproven } => {
                 if self.absence.handle_relisted(now, unproven) {
@@ -280,7 +282,7 @@ impl<D: Decode> Core<D> {
                     if self.hold.len() == 0 {
                         self.effects.push_back(Effect::Proven);
                     }
-                    self.clear_alarm("store-unknown");
+                    self.clear_alarm(STORE_UNKNOWN);
                 }
             }
         }
@@ -315,7 +317,7 @@ impl<D: Decode> Core<D> {
             Some(Decision::Accept) => {
                 self.effects.push_back(Effect::AcceptAbsence);
                 self.effects.push_back(Effect::Proven);
-                self.clear_alarm("store-unknown");
+                self.clear_alarm(STORE_UNKNOWN);
             }
         }
     }
@@ -411,8 +413,17 @@ impl<D: Decode> Core<D> {
     }
 
     fn alarm_name(&self, what: &str) -> Arc<str> {
-        format!("kvstore/{}/{}/{what}", self.decode.cluster(), D::RESOURCE).into()
+        alarm_name::<D>(self.decode.cluster(), what)
     }
+}
+
+fn alarm_name<D: Decode>(cluster: &ClusterName, what: &str) -> Arc<str> {
+    format!("kvstore/{cluster}/{}/{what}", D::RESOURCE).into()
+}
+
+/// The name of the alarm that lasts while a restored or replaced store lacks rows of this kind.
+pub fn store_unknown_alarm<D: Decode>(cluster: &ClusterName) -> Arc<str> {
+    alarm_name::<D>(cluster, STORE_UNKNOWN)
 }
 
 /// The message of an alarm about a prefix of another cluster that is not followed.

@@ -48,6 +48,7 @@ mod store_metrics;
 
 pub use self::core::{
     AbsenceProof, Core, Decision, Effect, FLAP_MAX_CHANGES, FLAP_WINDOW, HOLD, HOLD_MIN_KEYS, HOLD_WINDOW, frozen,
+    store_unknown_alarm,
 };
 pub use alarm_metrics::observe_alarms;
 pub use claim_error::{AddressError, AddressOwner, ClaimError, LeftOut};

@@ -2,6 +2,7 @@
 
 mod diagnostics;
 mod exposure;
+mod identities;
 pub(crate) mod objects;
 mod services;
 
@@ -9,7 +10,7 @@ use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::sync::Arc;
 
-use model::{ClusterName, DEFAULT_POOL, NodeName, NumericIdentity, PodRange, RangeDemand, Wanted};
+use model::{ClusterName, DEFAULT_POOL, NodeName, PodRange, RangeDemand, Wanted};
 
 pub use diagnostics::{
     doctor_answer_key, doctor_answers_prefix, doctor_request_key, doctor_requests_prefix, mesh_view_key,
@@ -19,6 +20,7 @@ pub use exposure::{
     announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
     service_exposures_prefix,
 };
+pub use identities::{Reservation, freed_key, freed_prefix, identities_imported_key, identity_prefix, reservation_key};
 pub use objects::{
     Kept, decode_deleted_object, decode_kept_objects, encode_deleted_object, encode_kept_objects, kept_objects_key,
     kept_objects_prefix, objects_prefix,
@@ -38,20 +40,6 @@ pub fn prefix(cluster: &ClusterName) -> String {
 /// The path of the lock for the operators' leader election.
 pub fn leader_path(cluster: &ClusterName) -> String {
     format!("{}leader", prefix(cluster))
-}
-
-/// Deleted identity numbers. Each key is leased for as long as a node may still use the number.
-pub fn freed_prefix(cluster: &ClusterName) -> String {
-    format!("{}identity/freed/", prefix(cluster))
-}
-
-pub fn freed_key(cluster: &ClusterName, number: NumericIdentity) -> String {
-    format!("{}{number}", freed_prefix(cluster))
-}
-
-/// Exists once the operator has copied all CiliumIdentity objects to this store. It has no value and no lease.
-pub fn identities_imported_key(cluster: &ClusterName) -> String {
-    format!("{}identity/imported", prefix(cluster))
 }
 
 /// The prefix of all keys for assigning CIDRs to nodes.
@@ -274,6 +262,8 @@ pub fn decode_clusters(value: &[u8]) -> BTreeSet<ClusterName> {
 
 #[cfg(test)]
 mod tests {
+    use model::NumericIdentity;
+
     use super::*;
 
     #[test]

@@ -91,6 +91,13 @@ fn ports() -> impl Strategy<Value = PortMap> {
 
 proptest! {
     #[test]
+    fn reservations(numbers: Vec<u32>, is_complete: bool) {
+        let numbers = numbers.into_iter().map(NumericIdentity::new).collect();
+        let reservation = wire::own::Reservation { numbers, is_complete };
+        prop_assert_eq!(wire::own::Reservation::decode(&reservation.encode()), reservation);
+    }
+
+    #[test]
     fn addresses(entry in ip_entry()) {
         prop_assert_eq!(ip::decode("k", &entry.prefix.to_string(), &ip::encode(&entry)), Ok(entry));
     }
