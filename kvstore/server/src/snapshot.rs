@@ -1,6 +1,7 @@
 //! Snapshot files without a running store: shows what one contains, restores a new member from it, and saves that of a stopped
 //! member. Formats: etcd's database, written by etcd or by us, and the frames of our earlier releases.
 
+mod changes;
 mod source;
 #[cfg(test)]
 mod tests;
@@ -14,17 +15,14 @@ use std::{
 };
 
 use crate::{
-    core::{
-        auth::Principal,
-        span::Span,
-        state::{State, Write},
-    },
+    core::{span::Span, state::State},
     disk::{DataDir, DiskError, Hashing, Identity, RealFiles, Recovered, Vote, WalOptions},
     driver::{RecoverError, save, stored_state},
     etcd_file,
     identity::identity,
-    pb::etcdserverpb::{DeleteRangeRequest, Member, PutRequest},
+    pb::etcdserverpb::Member,
 };
+pub use changes::Changes;
 use source::{Checksum, Source};
 
 /// Index and term at which a restored member's log starts. The restored member shares no log with the lost one.
@@ -48,16 +46,6 @@ pub struct Summary {
 pub struct Keys {
     pub revision: i64,
     pub by_name: BTreeMap<String, Vec<u8>>,
-}
-
-/// What a restore changes in the snapshot, in this order, before any client sees it.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct Changes {
-    /// Each lease that has a key with one of these prefixes ends, with all its keys.
-    pub leases_of_prefixes: Vec<String>,
-    pub deleted: Vec<String>,
-    /// Keys and their values.
-    pub added: Vec<(String, Vec<u8>)>,
 }
 
 /// Options of a restore.
@@ -128,12 +116,6 @@ fn keys_of(state: &State, prefix: &str) -> Keys {
     keys
 }
 
-fn leases_of(state: &State, prefix: &str) -> BTreeSet<i64> {
-    let mut leases = BTreeSet::new();
-    each_key(state, prefix, |_, _, lease| leases.extend((lease != 0).then_some(lease)));
-    leases
-}
-
 /// `visit` gets the key, its value and its lease.
 fn each_key(state: &State, prefix: &str, mut visit: impl FnMut(&[u8], &[u8], i64)) {
     let from_prefix = Span::new(bytes::Bytes::copy_from_slice(prefix.as_bytes()), bytes::Bytes::from_static(b"\0"));
@@ -179,19 +161,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let (mut state, found) = Source::open(path, checksum)?.state(path)?;
     // Alarms belong to members that no longer exist.
     state.alarms.clear();
-    let delete =
-        |key: &String| Write::DeleteRange(DeleteRangeRequest { key: key.clone().into(), ..Default::default() });
-    let leases: BTreeSet<i64> =
-        to.changes.leases_of_prefixes.iter().flat_map(|prefix| leases_of(&state, prefix)).collect();
-    let put = |(key, value): &(String, Vec<u8>)| {
-        Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
-    };
-    let revokes = leases.into_iter().map(Write::LeaseRevoke);
-    for write in revokes.chain(to.changes.deleted.iter().map(delete)).chain(to.changes.added.iter().map(put)) {
-        state
-            .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
-            .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;
-    }
+    to.changes.apply(&mut state, path)?;
     let old = state.store.revision();
     if to.bump_revision < 0 || !state.store.bump(to.bump_revision, to.mark_compacted) {
         return Err(SnapshotError::Bump { revision: old, by: to.bump_revision });
@@ -200,16 +170,13 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     Ok(Summary { revision: state.store.revision(), cluster_id: Some(state.cluster), ..found })
 }
 
-/// Creates the data directory of a new cluster with only this key, for one that has lost all its data.
+/// Creates the data directory of a new cluster with only the keys that its changes add, for one that has lost all its data.
 ///
 /// # Errors
 /// When the data directory is in use, or the disk fails.
-pub fn restore_empty(to: &Restore, key: &str, value: &str) -> Result<(), SnapshotError> {
+pub fn restore_empty(to: &Restore) -> Result<(), SnapshotError> {
     let mut state = State::new(0, 0);
-    let put = PutRequest { key: key.to_owned().into(), value: value.to_owned().into(), ..PutRequest::default() };
-    state
-        .apply(runtime::now(), FIRST.1, &Principal::Store, &Write::Put(put))
-        .map_err(|failure| SnapshotError::Contents { path: to.data_dir.clone(), source: Box::new(failure) })?;
+    to.changes.apply(&mut state, &to.data_dir)?;
     create_member(&mut state, to)
 }
 

@@ -1,5 +1,6 @@
 //! `causeway recover`, and the ways back for the other servers and hosts.
 
+mod identities;
 mod new_machine;
 mod only_server;
 mod three_servers;
@@ -64,6 +65,7 @@ fn an_only_server_comes_back_on_another_machine() {
         .destructive_step("a host that is away", |hosts| {
             only_server::a_host_that_is_away_stays_until_it_is_removed(hosts)
         })
+        .destructive_step("identities", |hosts| identities::a_running_pod_shares_its_number_with_no_other_labels(hosts))
         .destructive_step("damaged files", |hosts| only_server::a_recovery_goes_on_from_memory(hosts))
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .destructive_step("a copy from before servers", |hosts| {

@@ -8,6 +8,7 @@ mod ranges;
 mod rescue;
 mod survey;
 
+use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -15,7 +16,7 @@ use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
-use kvstore_server::snapshot::{self, Restore};
+use kvstore_server::snapshot::{self, Changes, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
 
@@ -23,12 +24,12 @@ use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, has_later_writes, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::ranges::reserve_ranges;
 use self::survey::Survey;
-use super::cluster_snapshot::{check_origin, live_state};
+use super::cluster_snapshot::{check_origin, partial_reservation, stale_state};
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
 /// The revision at which a store begins after `--empty`.
-const EMPTY_REVISION: i64 = 2;
+const EMPTY_REVISION: i64 = 3;
 /// Time in which members that can elect a leader have done so.
 const ELECTION: Duration = Duration::from_secs(4);
 
@@ -334,10 +335,7 @@ impl Recovery {
             let done = match &self.source {
                 Source::OwnData => kvstore_server::force_new_cluster(&self.data, &self.cluster_ids).map_err(Into::into),
                 Source::Snapshot(file) => self.restore(file),
-                // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
-                Source::Nothing => self.replace_data(|to| {
-                    snapshot::restore_empty(to, &wire::own::ipam_first_store_key(&self.cluster), "0")
-                }),
+                Source::Nothing => self.begin_empty(),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
@@ -352,13 +350,21 @@ impl Recovery {
     }
 
     fn restore(&self, file: &Path) -> Result<()> {
-        let mut changes = live_state(Some(&self.cluster));
+        let mut changes = stale_state(file, Some(&self.cluster))?;
         reserve_ranges(
             &self.cluster,
             snapshot::keys(file, &wire::own::ipam_nodes_prefix(&self.cluster))?,
             &mut changes,
         );
         self.replace_data(|to| snapshot::restore(file, &Restore { changes, ..to.clone() }).map(drop))
+    }
+
+    fn begin_empty(&self) -> Result<()> {
+        // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
+        let first_store = (wire::own::ipam_first_store_key(&self.cluster), b"0".to_vec());
+        let added = vec![first_store, partial_reservation(&self.cluster, BTreeSet::new())];
+        let changes = Changes { added, ..Changes::default() };
+        self.replace_data(|to| snapshot::restore_empty(&Restore { changes, ..to.clone() }))
     }
 
     fn replace_data(&self, create: impl FnOnce(&Restore) -> Result<(), snapshot::SnapshotError>) -> Result<()> {

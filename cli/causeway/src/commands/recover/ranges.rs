@@ -9,9 +9,9 @@ use wire::own;
 
 /// `records` are the snapshot's keys below [`own::ipam_nodes_prefix`].
 pub(super) fn reserve_ranges(cluster: &ClusterName, records: Keys, changes: &mut Changes) {
-    for (number, (key, ranges)) in records.by_name.into_iter().enumerate() {
+    changes.deleted_prefixes.push(own::ipam_nodes_prefix(cluster));
+    for (number, ranges) in records.by_name.into_values().enumerate() {
         let nobody = NodeName::try_new(&format!("{number}.restored.invalid")).expect("that is a name");
-        changes.deleted.push(key);
         changes.added.push((own::ipam_node_key(cluster, &nobody), ranges));
     }
 }

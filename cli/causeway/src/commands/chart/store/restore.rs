@@ -16,7 +16,7 @@ use model::ClusterName;
 
 use super::record::{Record, Role, Snapshot};
 use crate::commands::chart::Object;
-use crate::commands::cluster_snapshot::{check_origin, live_state};
+use crate::commands::cluster_snapshot::{check_origin, stale_state};
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_millis(500);
@@ -83,7 +83,7 @@ impl Restore {
         files::remove(&unfinished)?;
         let to = snapshot::Restore {
             data_dir: unfinished.clone(),
-            changes: live_state(self.cluster_name.as_ref()),
+            changes: stale_state(file.path(), self.cluster_name.as_ref())?,
             ..Default::default()
         };
         snapshot::restore(file.path(), &to)?;

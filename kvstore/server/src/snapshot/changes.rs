@@ -1,0 +1,53 @@
+//! What a restore changes in a snapshot before any client sees it.
+
+use std::{collections::BTreeSet, path::Path};
+
+use super::{FIRST, SnapshotError, each_key};
+use crate::{
+    core::{
+        auth::Principal,
+        state::{State, Write},
+    },
+    pb::etcdserverpb::{DeleteRangeRequest, PutRequest},
+};
+
+/// The changes, in this order.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Changes {
+    /// Each lease that has a key with one of these prefixes ends, with all its keys.
+    pub leases_of_prefixes: Vec<String>,
+    pub deleted_prefixes: Vec<String>,
+    /// Keys and their values.
+    pub added: Vec<(String, Vec<u8>)>,
+}
+
+// === impl Changes ===
+
+impl Changes {
+    /// `path` is for the error.
+    pub(super) fn apply(&self, state: &mut State, path: &Path) -> Result<(), SnapshotError> {
+        let leases: BTreeSet<i64> =
+            self.leases_of_prefixes.iter().flat_map(|prefix| leases_of(state, prefix)).collect();
+        let revokes = leases.into_iter().map(Write::LeaseRevoke);
+        let deletes = self.deleted_prefixes.iter().map(|prefix| {
+            // No text has this byte.
+            let range_end = [prefix.as_bytes(), b"\xff"].concat().into();
+            Write::DeleteRange(DeleteRangeRequest { key: prefix.clone().into(), range_end, ..Default::default() })
+        });
+        let puts = self.added.iter().map(|(key, value)| {
+            Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
+        });
+        for write in revokes.chain(deletes).chain(puts) {
+            state
+                .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
+                .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;
+        }
+        Ok(())
+    }
+}
+
+fn leases_of(state: &State, prefix: &str) -> BTreeSet<i64> {
+    let mut leases = BTreeSet::new();
+    each_key(state, prefix, |_, _, lease| leases.extend((lease != 0).then_some(lease)));
+    leases
+}
