@@ -31,6 +31,7 @@ pub(crate) mod node;
 pub(crate) mod objects;
 pub(crate) mod policy;
 pub(crate) mod recover;
+pub(crate) mod server_faults;
 pub(crate) mod service;
 pub(crate) mod statedb;
 pub(crate) mod status;

@@ -283,7 +283,7 @@ async fn run(command: Command) -> anyhow::Result<ExitCode> {
         Command::Certificates(args) => clustermesh_commands::certificates::run(args).await,
         Command::Demo(args) => commands::demo::run(&args),
         Command::Chaos(args) => chaos_commands::run(*args).await,
-        Command::Doctor(args) => diagnostics::doctor::run(args, commands::status::server_fault().as_ref()).await,
+        Command::Doctor(args) => diagnostics::doctor::run(args, commands::server_faults::server_fault().as_ref()).await,
         Command::Connectivity(args) => connectivity::run(*args).await,
         Command::Troubleshoot(args) => diagnostics::troubleshoot::run(args).await,
         Command::Bugtool(args) => diagnostics::bugtool::run(args).await,

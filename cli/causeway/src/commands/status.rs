@@ -1,9 +1,9 @@
 //! `causeway status`: fits on one screen, whatever the size of the cluster and the number of alarms.
 
 mod alarms;
+mod members;
 mod sections;
 
-use std::collections::BTreeMap;
 use std::fmt::Write;
 use std::process::ExitCode;
 use std::time::Duration;
@@ -16,16 +16,11 @@ use cli_support::timeout;
 use cli_support::view::View;
 use cli_support::{kubernetes, retry};
 use diagnostics::cluster_status;
-use diagnostics::doctor::ServerFault;
 
 use super::health;
 
 /// Target number of lines for the whole output: a large terminal.
 const SCREEN: usize = 48;
-/// How long members of the store have to answer.
-const MEMBERS_WITHIN: Duration = Duration::from_secs(1);
-/// The same where the exit code depends on it.
-const VOTERS_WITHIN: Duration = Duration::from_secs(2);
 
 /// Fails if the agent is degraded, or if the cluster has an error.
 #[derive(clap::Args)]
@@ -84,8 +79,8 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
         if let Err(error) = retry::until(args.timeout, ask, ill).await {
             eprintln!("error: {error:#}");
         }
-        while args.brief && began.elapsed() < args.timeout && ill_voters(&args).await.is_some() {
-            tokio::time::sleep(MEMBERS_WITHIN).await;
+        while args.brief && began.elapsed() < args.timeout && members::fault(&args).await.is_some() {
+            tokio::time::sleep(members::MEMBERS_WITHIN).await;
         }
     }
     args.view
@@ -93,15 +88,21 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
             let health: Healthz = args.view.socket.get(paths::HEALTHZ).await?;
             let degraded = health.cilium.state != State::Ok;
             match (args.brief, args.view.output.output) {
-                (true, _) if degraded && !has_lasting_fault(&args).await => print(&brief(&health))?,
-                (true, _) => match ill_voters(&args).await {
-                    Some(ill) => return print(&format!("degraded: {ill}\n")).map(|()| ExitCode::FAILURE),
-                    None if degraded => print(&brief(&health))?,
-                    None => print("OK\n")?,
-                },
+                (true, _) => {
+                    let fault =
+                        if degraded { members::lasting_fault(&args).await } else { members::fault(&args).await };
+                    match fault {
+                        Some(fault) => {
+                            return print(&format!("degraded: {}\n", fault.text)).map(|()| ExitCode::FAILURE);
+                        }
+                        None if degraded => print(&brief(&health))?,
+                        None => print("OK\n")?,
+                    }
+                }
                 (false, Form::Table) => {
                     let nodes = nodes(&args).await?;
-                    let members = members(&args, health.kvstore.state != State::Failure).await;
+                    let members = members::status(&args, health.kvstore.state != State::Failure).await;
+                    let members = members.map(|status| format!("{:<15}{}\n", "Store members:", state(&status, true)));
                     print(&(members.unwrap_or_default() + &text(&health, args.verbose, &nodes)))?;
                 }
                 (false, _) => args.view.output.value(&health)?,
@@ -141,99 +142,6 @@ async fn of_cluster(args: &Args) -> Result<ExitCode> {
 /// The output of --brief. An agent of an earlier version repeats all alarms there, so only the first line counts.
 fn brief(health: &Healthz) -> String {
     format!("degraded: {}\n", shorten(&visible(&health.cilium.msg), REASON))
-}
-
-/// This command asks the members of the store, so that thousands of agents need not.
-async fn member_states(args: &Args, within: Duration) -> Option<Vec<kvstore::MemberState>> {
-    let options: BTreeMap<String, String> = args.view.socket.get(paths::OPTIONS).await.ok()?;
-    let config = kvstore::Options::parse(options.get("kvstore-opt")?).ok()?.etcd_config().ok()?;
-    Some(kvstore::member_states(&config, within).await)
-}
-
-/// What is wrong with voters of the store, and with this server's member. Whoever restarts servers one by one must not go on meanwhile.
-async fn ill_voters(args: &Args) -> Option<String> {
-    if let Some(fault) = server_fault() {
-        return Some(format!("store members: {}", fault.problem));
-    }
-    let members = member_states(args, VOTERS_WITHIN).await?;
-    let own = bootstrap::member_name(&bootstrap::Layout::default()).ok().flatten();
-    let counts = |member: &&kvstore::MemberState| {
-        !member.is_learner || own.as_ref().is_some_and(|own| own.as_str() == member.name)
-    };
-    let ill: Vec<String> = members.iter().filter(counts).filter(|it| !it.is_well()).map(ToString::to_string).collect();
-    let fault = if ill.is_empty() { unlisted_member(&members)?.to_owned() } else { visible(&ill.join(", ")) };
-    Some(format!("store members: {fault}"))
-}
-
-/// A removed member notes that in its data, which may be lost too. Members that do not answer may be listed under other names.
-fn unlisted_member(members: &[kvstore::MemberState]) -> Option<&'static str> {
-    let own = bootstrap::member_name(&bootstrap::Layout::default()).ok()??;
-    let is_unlisted =
-        !members.is_empty() && members.iter().all(|member| member.is_well() && member.name != own.as_str());
-    is_unlisted.then_some("this server has no member in the store: run `causeway join ADDRESS TOKEN --server`")
-}
-
-/// The agent's alarms may end by themselves. A fault of this server does not, and the restart that they suggest would lose what a
-/// member has only in memory.
-async fn has_lasting_fault(args: &Args) -> bool {
-    if server_fault().is_some() {
-        return true;
-    }
-    let is_server = bootstrap::Layout::default().store().exists();
-    is_server && ill_voters(args).await.is_some_and(|ill| ill.contains(kvstore::LOST_FILES))
-}
-
-/// What the store does not tell of this server.
-pub(crate) fn server_fault() -> Option<ServerFault> {
-    let layout = bootstrap::Layout::default();
-    let needs_join = retired_member(&layout).map(str::to_owned).or_else(|| lost_key(&layout));
-    needs_join
-        .map(|problem| ServerFault { problem, fix: "causeway token --server    # on another server: prints the TOKEN" })
-        .or_else(|| Some(ServerFault { problem: full_disk(&layout)?, fix: "df -h /etc/causeway" }))
-}
-
-fn lost_key(layout: &bootstrap::Layout) -> Option<String> {
-    let lost = bootstrap::lost_key(layout)?;
-    Some(format!(
-        "this server has lost {}: run `causeway join ADDRESS TOKEN --server` with another one",
-        lost.display()
-    ))
-}
-
-fn full_disk(layout: &bootstrap::Layout) -> Option<String> {
-    let pki = layout.pki();
-    let space = nix::sys::statvfs::statvfs(&pki).ok().filter(|_| layout.store().exists())?;
-    // Some file systems tell no size.
-    (space.blocks() > 0 && space.blocks_available() == 0).then(|| {
-        format!(
-            "the disk of {} is full, so this server may miss new tokens and revocations: make room there",
-            pki.display()
-        )
-    })
-}
-
-fn retired_member(layout: &bootstrap::Layout) -> Option<&'static str> {
-    let data = super::downgrade::data_dir(layout).ok().filter(|_| layout.store().exists())?;
-    if kvstore_server::has_writes_that_others_lack(&data) {
-        return Some(
-            "this server's member has stopped for good, with acknowledged writes that the others have forgotten: keep them by \
-             `causeway recover --force`, or lose them by `causeway join ADDRESS TOKEN --server --force`",
-        );
-    }
-    kvstore_server::is_retired(&data)
-        .then_some("this server's member has stopped for good: run `causeway join ADDRESS TOKEN --server`")
-}
-
-/// A line for a store with several members.
-async fn members(args: &Args, is_store_up: bool) -> Option<String> {
-    let members = if is_store_up { member_states(args, MEMBERS_WITHIN).await } else { None };
-    let members = members.unwrap_or_default();
-    let own_fault = server_fault().map(|fault| fault.problem).or_else(|| unlisted_member(&members).map(str::to_owned));
-    let msg = own_fault.iter().cloned().chain(members.iter().map(ToString::to_string));
-    let msg = msg.collect::<Vec<_>>().join(", ");
-    let is_well = own_fault.is_none() && members.iter().all(kvstore::MemberState::is_well);
-    let level = if is_well { State::Ok } else { State::Warning };
-    (!msg.is_empty()).then(|| format!("{:<15}{}\n", "Store members:", state(&Status { state: level, msg }, true)))
 }
 
 /// Which probe results to print.

@@ -188,6 +188,11 @@ pub(super) fn only(config: &EtcdConfig, endpoint: &str, address: Address) -> Etc
 // === impl MemberState ===
 
 impl MemberState {
+    /// Whether it has its data only in memory.
+    pub fn has_lost_files(&self) -> bool {
+        self.warnings.iter().any(|warning| warning.contains(LOST_FILES))
+    }
+
     /// Stands for all of them.
     fn unasked(error: &dyn std::error::Error) -> Self {
         Self {
