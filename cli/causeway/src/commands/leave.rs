@@ -91,8 +91,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     }
     let store_goes_on = has_other_servers || layout.has_own_etcd();
     let (node, options) = (host::node_name(&layout)?, bootstrap::options_of(&layout, "agent")?);
+    let data_dir = super::downgrade::data_dir(&layout).unwrap_or_else(|_| layout.store_data.clone());
     // Of a symbolic link, only the link is removed.
-    let store_data = super::downgrade::data_dir(&layout).ok().and_then(|chosen| chosen.canonicalize().ok());
+    let store_data = data_dir.canonicalize().ok();
     let path = |option: &str, default: &str| PathBuf::from(options.get(option).map_or(default, String::as_str));
     tokio::task::block_in_place(|| UNITS.into_iter().try_for_each(bootstrap::disable))?;
     let socket = path("socket-path", api::paths::SOCKET);
@@ -134,6 +135,8 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     datapath::cleanup(&pins).with_context(|| format!("clean up after pins at {}", pins.display()))?;
     encryption::remove_all()?;
     remove_state(&options)?;
+    // They hold the cluster's keys, and a recovery in the next cluster would ask for them.
+    super::recover::rescue_files(&data_dir).iter().try_for_each(|file| files::remove(file))?;
     bootstrap::forget_cluster(&layout)?;
     if let Some(chosen) = store_data.filter(|chosen| chosen.read_dir().is_ok_and(|mut left| left.next().is_some())) {
         eprintln!("warning: remove the store's files in {}: they hold the cluster's keys", chosen.display());

@@ -23,6 +23,7 @@ use model::ClusterName;
 use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, has_later_writes, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::ranges::reserve_ranges;
+pub(super) use self::rescue::rescue_files;
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, partial_reservation, stale_state};
 use super::host::{self, Host};
@@ -303,7 +304,7 @@ impl Recovery {
         match &self.source {
             Source::OwnData => files::remove(&rescue::spare(&self.data)),
             Source::Snapshot(used) => {
-                let saved = [rescue::only_copy(&self.data), rescue::spare(&self.data)];
+                let saved = rescue_files(&self.data);
                 saved.iter().filter(|file| is_same_file(used, file)).try_for_each(|file| files::remove(file))
             }
             Source::Nothing => Ok(()),

@@ -39,7 +39,9 @@ pub(super) fn wrong_snapshots_are_refused(hosts: &Hosts) -> Result<()> {
     b1.run("causeway up --cluster-name beta; causeway kvstore snapshot save /mnt/beta.snapshot")?;
     refuses(b1, "causeway recover --snapshot /mnt/beta.snapshot", "nothing is changed: the store works")?;
     refuses(b1, "causeway recover --snapshot /mnt/store.snapshot --force", "of cluster alpha, and this is beta")?;
-    b1.run("causeway leave --force").map(drop)
+    // Regression: the snapshot of an interrupted recovery stayed.
+    b1.run("cd /var/lib; touch causeway-store.rescued; causeway leave --force; test ! -e causeway-store.rescued")
+        .map(drop)
 }
 
 /// Regression: a reader that had gone ended the command while the store was stopped.

@@ -17,6 +17,11 @@ pub(super) fn spare(data: &Path) -> PathBuf {
     data.with_extension("spare")
 }
 
+/// Both files. They may not exist.
+pub(in crate::commands) fn rescue_files(data: &Path) -> [PathBuf; 2] {
+    [only_copy(data), spare(data)]
+}
+
 /// Refuses to pass over what a failed run has left. A member that still has only its memory has all that the file has.
 pub(super) fn check_none_is_left(own: Option<&Answering>, data: &Path) -> Result<()> {
     let file = only_copy(data);
