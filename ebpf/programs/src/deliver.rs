@@ -40,8 +40,9 @@ pub fn admit<F: Parse + Rewrite>(
     if is_from_stack && proxy::has_admitted(skb) {
         trace.state = FlowState::ESTABLISHED;
         if packet.is_syn() {
-            // With the entry of an earlier flow, the pod's answers would go straight to the client.
+            // With the entry of an earlier flow in either direction, the pod's answers would go straight to the client.
             F::ct().remove(packet.key(CtScope::IN));
+            F::ct().remove(packet.reverse_key(CtScope::OUT));
             generations::note_changed(packet);
             trace.state = FlowState::NEW;
         }
@@ -54,6 +55,11 @@ pub fn admit<F: Parse + Rewrite>(
     // Netfilter must see each packet once. It would give the second sight of a translated flow another port.
     let is_tracked = !is_from_stack;
     if may_be_for_proxy(skb, packet, &flow, &verdict) && proxy::may_await(packet) && proxy::awaits(skb, packet) {
+        if packet.is_syn_ack() {
+            // An earlier flow of the server would take its next segments.
+            F::ct().remove(packet.key(CtScope::IN));
+            generations::note_changed(packet);
+        }
         rewrite::flush(skb, packet)?;
         trace.state = if packet.proto == TCP { FlowState::REPLY } else { flow.state };
         event::handed_on(skb, trace, TracePoint::TO_PROXY, proxy::is_reported(packet));
@@ -105,7 +111,7 @@ fn may_be_for_proxy<F: Parse>(skb: Skb, packet: &Packet<F>, flow: &Flow, verdict
         return true;
     }
     if flow.is_forward() {
-        return packet.proto != TCP;
+        return packet.proto != TCP || packet.is_syn_ack();
     }
     // The error answers a packet that has just left. If the pod has sent that past the proxies, its flow has a verdict.
     if flow.state == FlowState::RELATED {

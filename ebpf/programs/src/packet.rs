@@ -162,6 +162,11 @@ impl<F: Family> Packet<F> {
         self.proto == TCP && self.tcp_flags & (SYN | ACK) == SYN
     }
 
+    #[inline(always)]
+    pub fn is_syn_ack(&self) -> bool {
+        self.proto == TCP && self.tcp_flags & (SYN | ACK) == SYN | ACK
+    }
+
     /// A TCP segment that opens no connection.
     #[inline(always)]
     pub fn continues(&self) -> bool {

@@ -12,6 +12,8 @@ use std::net::{IpAddr, SocketAddr, TcpListener, TcpStream, UdpSocket};
 use tables::{PolicyMapRow, PolicyVerdict};
 
 const PROXY_PORT: u16 = 5300;
+/// The source ports of the two listeners' own connections. No other socket gets them.
+const UPSTREAM_PORTS: [u16; 2] = [61_001, 61_002];
 const CLIENT: u32 = 1001;
 const SERVER: u32 = 2001;
 
@@ -98,6 +100,10 @@ fn a_connection_passes_a_listener_on_each_node_and_keeps_its_addresses() {
     for (node, (set, direction, peer, proxy_port)) in nodes.iter_mut().zip(sides) {
         let key = policy_key(set, direction, peer, PortProto::new(80, Protocol::Tcp));
         node.intent.policy.upsert(PolicyMapRow { proxy_port, ..PolicyMapRow::new(key, PolicyVerdict::Http) });
+        let back = if direction == Direction::Egress { Direction::Ingress } else { Direction::Egress };
+        for port in UPSTREAM_PORTS {
+            node.intent.allow(set, back, peer, PortProto::new(port, Protocol::Tcp));
+        }
         node.intent.policy_is_current();
         node.round();
         node.namespace.enter(|| netlink::write_sysctl("net/ipv4/ip_early_demux", "0")).unwrap().unwrap();
@@ -110,6 +116,14 @@ fn a_connection_passes_a_listener_on_each_node_and_keeps_its_addresses() {
     let [own, far] = &nodes;
     for family in FAMILIES {
         let (pod, server_at) = (ip_of(&own.endpoint, family), at(ip_of(&far.endpoint, family), 80));
+        // Regression: such a flow, which a late segment of the server can open too, took the answers to a proxy.
+        for port in UPSTREAM_PORTS {
+            let stray =
+                far.pod.enter(|| Socket::new(Domain::for_address(server_at), Type::STREAM, None)).unwrap().unwrap();
+            stray.bind(&server_at.into()).unwrap();
+            let refused = stray.connect_timeout(&at(pod, port).into(), timeout()).unwrap_err();
+            assert_eq!(refused.kind(), std::io::ErrorKind::ConnectionRefused);
+        }
         let server = far.pod.enter(|| TcpListener::bind(server_at)).unwrap().unwrap();
         let connect = || own.pod.enter(|| TcpStream::connect_timeout(&server_at, timeout())).unwrap();
         assert_eq!(connect().unwrap_err().kind(), std::io::ErrorKind::ConnectionRefused, "without a listener");
@@ -129,9 +143,9 @@ fn a_connection_passes_a_listener_on_each_node_and_keeps_its_addresses() {
             accepted.write_all(b"a").and_then(|()| client.read_exact(&mut [0])).unwrap();
         };
         let mut client = connect().unwrap();
-        for (node, listener, mark) in &listeners {
+        for ((node, listener, mark), port) in listeners.iter().zip(UPSTREAM_PORTS) {
             exchange(client, listener);
-            let upstream = with_mark(node, Type::STREAM, at(pod, 0), *mark);
+            let upstream = with_mark(node, Type::STREAM, at(pod, port), *mark);
             upstream.connect_timeout(&server_at.into(), timeout()).unwrap();
             client = upstream.into();
         }
