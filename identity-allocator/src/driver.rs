@@ -8,11 +8,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use futures_util::stream::{FuturesUnordered, StreamExt};
-use kvstore::{Backend, Cause, Error, LeaseId, Leases, Revision, TxnResult};
+use kvstore::{Backend, Cause, Error, LeaseId, Leases, TxnResult};
 use model::{ClusterName, Labels, Source};
 use statedb::{Change, Reader, Writer};
 use tables::{Identity, IdentityGrant, IdentityRequest};
-use wire::own::Reservation;
 
 use crate::{Attempt, Core, Effect, Outcome, batch, numbers_file, reservation, txn};
 
@@ -52,8 +51,8 @@ pub struct Inputs {
 
 struct Answered {
     outcomes: Vec<(Attempt, Outcome)>,
-    /// What the store has now, if an attempt was outdated.
-    reservation: Option<Option<(Revision, Reservation)>>,
+    /// What the store has reserved now, if an attempt was outdated.
+    stored: Option<reservation::Stored>,
 }
 
 /// Runs until the future is dropped.
@@ -125,8 +124,8 @@ pub async fn run(inputs: Inputs) {
         let timeout = timeout.into_iter().flatten().min();
         tokio::select! {
             Some(answered) = out.next() => {
-                if let Some(reservation) = answered.reservation {
-                    core.handle_reservation(reservation);
+                if let Some(stored) = answered.stored {
+                    core.handle_reservation(stored.reservation);
                 }
                 for (attempt, outcome) in answered.outcomes {
                     core.handle_outcome(runtime::now(), attempt, outcome);
@@ -149,14 +148,14 @@ pub async fn run(inputs: Inputs) {
 async fn answer(inputs: &Inputs, attempts: Vec<Attempt>) -> Answered {
     let mut outcomes = attempt_all(inputs, attempts).await;
     if outcomes.iter().all(|(_, outcome)| *outcome != Outcome::Outdated) {
-        return Answered { outcomes, reservation: None };
+        return Answered { outcomes, stored: None };
     }
     let read = reservation::read(&*inputs.store, &inputs.cluster).await;
     if let Err(error) = &read {
         let outdated = outcomes.iter_mut().filter(|(_, outcome)| *outcome == Outcome::Outdated);
         outdated.for_each(|(_, outcome)| *outcome = Outcome::Failed(error.full()));
     }
-    Answered { outcomes, reservation: read.ok() }
+    Answered { outcomes, stored: read.ok() }
 }
 
 /// Runs all attempts in one transaction. If the store rejects it, for example because of its own limits, runs them one

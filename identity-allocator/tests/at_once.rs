@@ -147,11 +147,13 @@ async fn a_new_node_avoids_the_numbers_that_another_knows_from_a_former_store() 
     let inputs = ReservationInputs { identities, alarms, store_unknown, store: Arc::clone(&store), cluster, range };
     tokio::spawn(identity_allocator::run_reservation(inputs));
     tokio::time::sleep(DELAY).await;
-    assert_eq!(number_in(&store, 2).await.get(), preferred.get() + 1);
+    // Regression: the first node to return counted as knowing all numbers, although it may have been away for long.
+    let spare = number_in(&store, 2).await.get();
+    assert!(spare > 131_071 - 4096 && spare != preferred.get(), "{spare}");
 
     // A second restore, with a number of its snapshot.
-    store.put(key.clone().into(), "partial 65536".into(), None).await.unwrap();
+    store.put(key.clone().into(), "65536".into(), None).await.unwrap();
     tokio::time::sleep(Duration::from_secs(11)).await;
     let stored = store.range(kvstore::Range::key(key)).await.unwrap().kvs;
-    assert_eq!(stored[0].value, format!("complete 65536 {preferred}"));
+    assert_eq!(stored[0].value, format!("65536 {preferred}"));
 }

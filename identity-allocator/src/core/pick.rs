@@ -1,7 +1,7 @@
 //! Chooses a number for labels that have none.
 //!
-//! The end of the range is spare: its numbers are given out last. A store that was restored from a snapshot gives them out
-//! first, until a node has told it which numbers were given out after the snapshot.
+//! The end of the range is spare: its numbers are given out last. While a restored store has a reservation they are given out
+//! first, because pods of a node that is away may have any of the others.
 
 use std::ops::Range;
 
@@ -28,10 +28,7 @@ impl Core {
         let size = u64::from(self.range.end() - first) + 1;
         let usual = size - size / SPARE_SHARE;
         let reservation = self.reservation.as_ref().map(|(_, reservation)| reservation);
-        let parts = match reservation.is_none_or(|reservation| reservation.is_complete) {
-            true => [0..usual, usual..size],
-            false => [usual..size, 0..usual],
-        };
+        let parts = if reservation.is_none() { [0..usual, usual..size] } else { [usual..size, 0..usual] };
         let is_free = |number: &NumericIdentity| {
             !self.known.contains_key(number) && !self.granted.contains_key(number) && !self.collected.contains(number)
         };
@@ -43,7 +40,7 @@ impl Core {
             .peekable();
         // Most reserved numbers are not in use, so they are better than none.
         let last_resort = free.peek().copied();
-        let is_reserved = |number: &_| reservation.is_some_and(|reservation| reservation.numbers.contains(number));
+        let is_reserved = |number: &_| reservation.is_some_and(|reservation| reservation.contains(number));
         let found = free.find(|number| !is_reserved(number)).or(last_resort);
         if found.is_none() {
             // Recently deleted numbers may be available again at the next attempt.

@@ -309,11 +309,8 @@ fn order_of_numbers(reservation: Option<Reservation>) -> Vec<u32> {
 fn spare_numbers_come_last_unless_the_store_lacks_some_that_are_in_use() {
     let sorted = |numbers: &[u32]| Vec::from_iter(BTreeSet::from_iter(numbers.iter().copied()));
     assert_eq!(sorted(&order_of_numbers(None)[30..]), [286, 287]);
-    let partial = Reservation { numbers: [id(260), id(287)].into(), is_complete: false };
-    let order = order_of_numbers(Some(partial.clone()));
-    assert_eq!((order[0], sorted(&order[30..])), (286, vec![260, 287]));
-    let order = order_of_numbers(Some(Reservation { is_complete: true, ..partial }));
-    assert_eq!(order[29..], [286, 260, 287]);
+    let order = order_of_numbers(Some([id(260), id(287)].into()));
+    assert_eq!((order[0], &order[30..]), (286, &[287, 260][..]));
 }
 
 /// Regression: pods could not start while the number of their labels was in quarantine, because the same number was

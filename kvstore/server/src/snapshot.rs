@@ -15,7 +15,7 @@ use std::{
 };
 
 use crate::{
-    core::{span::Span, state::State},
+    core::{Failure, span::Span, state::State},
     disk::{DataDir, DiskError, Hashing, Identity, RealFiles, Recovered, Vote, WalOptions},
     driver::{RecoverError, save, stored_state},
     etcd_file,
@@ -91,28 +91,30 @@ pub fn summary(path: &Path) -> Result<Summary, SnapshotError> {
     Source::open(path, Checksum::IfThere)?.summary(path)
 }
 
-/// The snapshot's keys that begin with `prefix`.
+/// The snapshot's keys that begin with one of the prefixes.
 ///
 /// # Errors
 /// As [`summary`].
-pub fn keys(path: &Path, prefix: &str) -> Result<Keys, SnapshotError> {
+pub fn keys(path: &Path, prefixes: &[String]) -> Result<Keys, SnapshotError> {
     let (state, _) = Source::open(path, Checksum::IfThere)?.state(path)?;
-    Ok(keys_of(&state, prefix))
+    Ok(keys_of(&state, prefixes))
 }
 
 /// The same for a member that does not run.
 ///
 /// # Errors
 /// When the directory is in use, damaged or without a member.
-pub fn keys_of_stopped(data_dir: &Path, prefix: &str) -> Result<Keys, RecoverError> {
-    stored_state(data_dir).map(|state| keys_of(&state, prefix))
+pub fn keys_of_stopped(data_dir: &Path, prefixes: &[String]) -> Result<Keys, RecoverError> {
+    stored_state(data_dir).map(|state| keys_of(&state, prefixes))
 }
 
-fn keys_of(state: &State, prefix: &str) -> Keys {
+fn keys_of(state: &State, prefixes: &[String]) -> Keys {
     let mut keys = Keys { revision: state.store.revision(), ..Keys::default() };
-    each_key(state, prefix, |key, value, _| {
-        keys.by_name.insert(String::from_utf8_lossy(key).into_owned(), value.to_vec());
-    });
+    for prefix in prefixes {
+        each_key(state, prefix, |key, value, _| {
+            keys.by_name.insert(String::from_utf8_lossy(key).into_owned(), value.to_vec());
+        });
+    }
     keys
 }
 
@@ -161,7 +163,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
     let (mut state, found) = Source::open(path, checksum)?.state(path)?;
     // Alarms belong to members that no longer exist.
     state.alarms.clear();
-    to.changes.apply(&mut state, path)?;
+    to.changes.apply(&mut state).map_err(|failure| refused(path, failure))?;
     let old = state.store.revision();
     if to.bump_revision < 0 || !state.store.bump(to.bump_revision, to.mark_compacted) {
         return Err(SnapshotError::Bump { revision: old, by: to.bump_revision });
@@ -176,7 +178,7 @@ pub fn restore(path: &Path, to: &Restore) -> Result<Summary, SnapshotError> {
 /// When the data directory is in use, or the disk fails.
 pub fn restore_empty(to: &Restore) -> Result<(), SnapshotError> {
     let mut state = State::new(0, 0);
-    to.changes.apply(&mut state, &to.data_dir)?;
+    to.changes.apply(&mut state).map_err(|failure| refused(&to.data_dir, failure))?;
     create_member(&mut state, to)
 }
 
@@ -204,6 +206,10 @@ fn create_member(state: &mut State, to: &Restore) -> Result<(), SnapshotError> {
     let mut wal = dir.create_wal(new, WalOptions::default()).map_err(of_disk)?;
     wal.set_vote(Vote { term: FIRST.1, vote: 0, commit: FIRST.0 });
     wal.sync().map_err(of_disk)
+}
+
+fn refused(path: &Path, failure: Failure) -> SnapshotError {
+    SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) }
 }
 
 fn of_disk(error: DiskError) -> SnapshotError {

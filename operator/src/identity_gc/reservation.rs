@@ -32,9 +32,9 @@ mod tests {
             store.range(Range::key(key.clone())).await.unwrap().kvs.pop()
         };
         assert_eq!(after_a_round().await, None);
-        store.put(key.clone().into(), "complete 300".into(), None).await.unwrap();
+        store.put(key.clone().into(), "300".into(), None).await.unwrap();
         let leased = after_a_round().await.unwrap();
-        assert_eq!((&leased.value[..], leased.lease.is_some()), (&b"complete 300"[..], true));
+        assert_eq!((&leased.value[..], leased.lease.is_some()), (&b"300"[..], true));
         assert_eq!(after_a_round().await, Some(leased));
     }
 }

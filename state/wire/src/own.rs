@@ -20,7 +20,10 @@ pub use exposure::{
     announcers_prefix, decode_service_exposure, encode_service_exposure, exposure_prefix, exposure_turn_key,
     service_exposures_prefix,
 };
-pub use identities::{Reservation, freed_key, freed_prefix, identities_imported_key, identity_prefix, reservation_key};
+pub use identities::{
+    Reservation, decode_reservation, encode_reservation, freed_key, freed_prefix, identities_imported_key,
+    identity_prefix, reservation_key,
+};
 pub use objects::{
     Kept, decode_deleted_object, decode_kept_objects, encode_deleted_object, encode_kept_objects, kept_objects_key,
     kept_objects_prefix, objects_prefix,

@@ -4,27 +4,45 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Result, bail};
-use kvstore_server::snapshot::{self, Changes};
-use model::{ClusterName, NumericIdentity};
+use kvstore_server::snapshot::{self, Changes, Keys};
+use model::ClusterName;
 use wire::own::{self, Reservation};
 
-/// What must not come back from this snapshot. Identities stay if the cluster's name is not known.
-pub(super) fn stale_state(file: &Path, cluster: Option<&ClusterName>) -> Result<Changes> {
+/// What must not come back from this snapshot. Its identities are reserved, beside the `later` ones; they stay if the cluster's name is
+/// not known.
+pub(super) fn stale_state(file: &Path, cluster: Option<&ClusterName>, later: Reservation) -> Result<Changes> {
     let mut changes = live_state(cluster);
     if let Some(cluster) = cluster {
-        let prefix = wire::identity::id_prefix(wire::Source::State);
-        let number = |key: &String| wire::identity::parse_number(key, key.strip_prefix(&prefix)?).ok();
-        let numbers = snapshot::keys(file, &prefix)?.by_name.keys().filter_map(number).collect();
+        let prefixes = identity_prefixes(cluster);
+        let mut numbers = later;
+        numbers.extend(numbers_in(cluster, &snapshot::keys(file, &prefixes)?));
         // A number may have been collected since, and given to other labels. The nodes that use one write its key again.
-        changes.deleted_prefixes.extend([prefix, own::identity_prefix(cluster)]);
-        changes.added.push(partial_reservation(cluster, numbers));
+        changes.deleted_prefixes.extend(prefixes);
+        changes.added.push(reserve(cluster, &numbers));
     }
     Ok(changes)
 }
 
-/// The key that tells agents of identities which the store does not know.
-pub(super) fn partial_reservation(cluster: &ClusterName, numbers: BTreeSet<NumericIdentity>) -> (String, Vec<u8>) {
-    (own::reservation_key(cluster), Reservation { numbers, is_complete: false }.encode())
+/// The identities that a stopped member has or reserves. Data that cannot be read has none.
+pub(super) fn stored_identities(data: &Path, cluster: &ClusterName) -> Reservation {
+    numbers_in(cluster, &snapshot::keys_of_stopped(data, &identity_prefixes(cluster)).unwrap_or_default())
+}
+
+/// The key and value that tell agents of identities which the store may not know.
+pub(super) fn reserve(cluster: &ClusterName, numbers: &Reservation) -> (String, Vec<u8>) {
+    (own::reservation_key(cluster), own::encode_reservation(numbers))
+}
+
+/// Those of the master keys, and of our own keys about them.
+fn identity_prefixes(cluster: &ClusterName) -> [String; 2] {
+    [wire::identity::id_prefix(wire::Source::State), own::identity_prefix(cluster)]
+}
+
+fn numbers_in(cluster: &ClusterName, keys: &Keys) -> Reservation {
+    let [masters, _] = identity_prefixes(cluster);
+    let number = |key: &String| wire::identity::parse_number(key, key.strip_prefix(&masters)?).ok();
+    let reserved = keys.by_name.get(&own::reservation_key(cluster)).map(|value| own::decode_reservation(value));
+    keys.by_name.keys().filter_map(number).chain(reserved.unwrap_or_default()).collect()
 }
 
 /// The nodes, pods and Services that processes keep on their leases. Those that run write them again, and until then readers keep
@@ -40,7 +58,7 @@ fn live_state(cluster: Option<&ClusterName>) -> Changes {
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.
 pub(super) fn check_origin(file: &Path, cluster: &ClusterName) -> Result<()> {
-    let keys = snapshot::keys(file, own::ROOT)?;
+    let keys = snapshot::keys(file, &[own::ROOT.to_owned()])?;
     let clusters: BTreeSet<_> = keys.by_name.keys().filter_map(|key| own::cluster_of_node_key(key)).collect();
     match clusters.first().filter(|_| !clusters.contains(cluster)) {
         Some(other) => {

@@ -8,7 +8,6 @@ mod ranges;
 mod rescue;
 mod survey;
 
-use std::collections::BTreeSet;
 use std::net::{IpAddr, Ipv4Addr};
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
@@ -19,13 +18,14 @@ use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Changes, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
+use wire::own::Reservation;
 
 use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, has_later_writes, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::ranges::reserve_ranges;
 pub(super) use self::rescue::rescue_files;
 use self::survey::Survey;
-use super::cluster_snapshot::{check_origin, partial_reservation, stale_state};
+use super::cluster_snapshot::{check_origin, reserve, stale_state, stored_identities};
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
@@ -333,10 +333,11 @@ impl Recovery {
             // The snapshot's hosts are not restored, so a second run on the new data could not tell them.
             bootstrap::note_former_hosts(&self.pki, &self.former_hosts)?;
             bootstrap::disable(UNIT)?;
+            let identities = stored_identities(&self.data, &self.cluster);
             let done = match &self.source {
-                Source::OwnData => kvstore_server::force_new_cluster(&self.data, &self.cluster_ids).map_err(Into::into),
-                Source::Snapshot(file) => self.restore(file),
-                Source::Nothing => self.begin_empty(),
+                Source::OwnData => self.go_on_alone(&identities),
+                Source::Snapshot(file) => self.restore(file, identities),
+                Source::Nothing => self.begin_empty(&identities),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
             let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
@@ -350,20 +351,26 @@ impl Recovery {
         })
     }
 
-    fn restore(&self, file: &Path) -> Result<()> {
-        let mut changes = stale_state(file, Some(&self.cluster))?;
+    /// The lost members may have given out identities that this one lacks.
+    fn go_on_alone(&self, identities: &Reservation) -> Result<()> {
+        let changes = Changes { added: vec![reserve(&self.cluster, identities)], ..Changes::default() };
+        Ok(kvstore_server::force_new_cluster(&self.data, &self.cluster_ids, &changes)?)
+    }
+
+    fn restore(&self, file: &Path, identities: Reservation) -> Result<()> {
+        let mut changes = stale_state(file, Some(&self.cluster), identities)?;
         reserve_ranges(
             &self.cluster,
-            snapshot::keys(file, &wire::own::ipam_nodes_prefix(&self.cluster))?,
+            snapshot::keys(file, &[wire::own::ipam_nodes_prefix(&self.cluster)])?,
             &mut changes,
         );
         self.replace_data(|to| snapshot::restore(file, &Restore { changes, ..to.clone() }).map(drop))
     }
 
-    fn begin_empty(&self) -> Result<()> {
+    fn begin_empty(&self, identities: &Reservation) -> Result<()> {
         // No store has this ID, so the operator knows that hosts have ranges of which it knows nothing.
         let first_store = (wire::own::ipam_first_store_key(&self.cluster), b"0".to_vec());
-        let added = vec![first_store, partial_reservation(&self.cluster, BTreeSet::new())];
+        let added = vec![first_store, reserve(&self.cluster, identities)];
         let changes = Changes { added, ..Changes::default() };
         self.replace_data(|to| snapshot::restore_empty(&Restore { changes, ..to.clone() }))
     }

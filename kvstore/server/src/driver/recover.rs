@@ -15,6 +15,7 @@ use crate::{
     },
     disk::{self, CheckpointWriter, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
     identity::random_id,
+    snapshot::Changes,
 };
 
 /// A recovered member, ready to run.
@@ -88,6 +89,8 @@ pub enum RecoverError {
          that one, or stop it first to give up those writes"
     )]
     LaterWrites { member: u64 },
+    #[error("cannot change the data: {0}")]
+    Changes(Box<dyn std::error::Error + Send + Sync>),
     #[error("the other members cannot be asked")]
     Ask(#[source] std::io::Error),
 }
@@ -165,15 +168,17 @@ pub(crate) fn recover(
 }
 
 /// Removes all other members from the data of a member that does not run. It does not ask them. It also takes the place of the
-/// clusters in `replaced`, such as one that an earlier recovery has made elsewhere, or the original of which this is a copy.
+/// clusters in `replaced`, such as one that an earlier recovery has made elsewhere, or the original of which this is a copy. A member
+/// that has always been alone and replaces nothing stays as it is, without the `changes`.
 ///
 /// # Errors
 /// When the directory is locked or damaged, or has no member.
-pub fn force_new_cluster(data_dir: &Path, replaced: &[u64]) -> Result<(), RecoverError> {
+pub fn force_new_cluster(data_dir: &Path, replaced: &[u64], changes: &Changes) -> Result<(), RecoverError> {
     let (dir, mut stored) = open_stopped(data_dir)?;
     if !stored.state.members.has_list() && replaced.is_empty() {
         return Ok(());
     }
+    changes.apply(&mut stored.state).map_err(|failure| RecoverError::Changes(Box::new(failure)))?;
     stand_alone(&dir, &mut stored, replaced, &|_| Ok(()))
 }
 

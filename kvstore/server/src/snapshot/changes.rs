@@ -1,10 +1,11 @@
-//! What a restore changes in a snapshot before any client sees it.
+//! What a restore or a recovery changes in the data before any client sees it.
 
-use std::{collections::BTreeSet, path::Path};
+use std::collections::BTreeSet;
 
-use super::{FIRST, SnapshotError, each_key};
+use super::{FIRST, each_key};
 use crate::{
     core::{
+        Failure,
         auth::Principal,
         state::{State, Write},
     },
@@ -24,8 +25,7 @@ pub struct Changes {
 // === impl Changes ===
 
 impl Changes {
-    /// `path` is for the error.
-    pub(super) fn apply(&self, state: &mut State, path: &Path) -> Result<(), SnapshotError> {
+    pub(crate) fn apply(&self, state: &mut State) -> Result<(), Failure> {
         let leases: BTreeSet<i64> =
             self.leases_of_prefixes.iter().flat_map(|prefix| leases_of(state, prefix)).collect();
         let revokes = leases.into_iter().map(Write::LeaseRevoke);
@@ -38,9 +38,7 @@ impl Changes {
             Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
         });
         for write in revokes.chain(deletes).chain(puts) {
-            state
-                .apply(runtime::now(), FIRST.1, &Principal::Store, &write)
-                .map_err(|failure| SnapshotError::Contents { path: path.to_owned(), source: Box::new(failure) })?;
+            state.apply(runtime::now(), state.applied_term.max(FIRST.1), &Principal::Store, &write)?;
         }
         Ok(())
     }

@@ -91,10 +91,9 @@ fn ports() -> impl Strategy<Value = PortMap> {
 
 proptest! {
     #[test]
-    fn reservations(numbers: Vec<u32>, is_complete: bool) {
+    fn reservations(numbers: Vec<u32>) {
         let numbers = numbers.into_iter().map(NumericIdentity::new).collect();
-        let reservation = wire::own::Reservation { numbers, is_complete };
-        prop_assert_eq!(wire::own::Reservation::decode(&reservation.encode()), reservation);
+        prop_assert_eq!(wire::own::decode_reservation(&wire::own::encode_reservation(&numbers)), numbers);
     }
 
     #[test]

@@ -28,12 +28,19 @@ pub(super) fn a_running_pod_shares_its_number_with_no_other_labels(hosts: &Hosts
     ensure!(!known.contains(ADMIN), "the snapshot's identity is back: {known}");
     ensure!(start(b1, ADMIN)? != number, "the admin has the guest's number");
 
-    // Any host that returns reserves all numbers, so the usual ones can be given out again.
+    // Any host that returns reserves all numbers that it knows.
     a4.run("$(head -1 /mnt/log)")?;
-    says(b1, "causeway kvstore get causeway/v1/alpha/identity/reserved", |reserved| {
-        reserved.contains("complete") && reserved.contains(&number)
-    })?;
-    says(b1, &format!("causeway kvstore get {MASTER_KEYS}/{number} || true"), |labels| labels.contains(GUEST))
+    says(b1, "causeway kvstore get causeway/v1/alpha/identity/reserved", |reserved| reserved.contains(&number))?;
+    says(b1, &format!("causeway kvstore get {MASTER_KEYS}/{number} || true"), |labels| labels.contains(GUEST))?;
+
+    // Regression: the next restore dropped the numbers of hosts that had been away for longer than their lease.
+    b1.run(
+        "cd /mnt; key=causeway/v1/alpha/identity/reserved
+         causeway kvstore set --key $key --value 11; causeway kvstore snapshot save second.snapshot
+         causeway kvstore set --key $key --value 12; causeway recover --snapshot second.snapshot --force --wait 0s
+         causeway kvstore get $key | grep ' 11 12 '",
+    )
+    .map(drop)
 }
 
 /// Starts a pod, and returns its identity.

@@ -27,7 +27,7 @@ pub(super) async fn later_servers(
     answering: &[Answering],
 ) -> Result<LaterServers> {
     let has_moved = bootstrap::lost_address(layout)?.is_some();
-    let prefix = own::nodes_prefix(cluster);
+    let prefix = [own::nodes_prefix(cluster)];
     let hosts = match source {
         Source::Snapshot(file) => snapshot::keys(file, &prefix)?,
         // Data that cannot be read names nobody.

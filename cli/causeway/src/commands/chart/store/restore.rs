@@ -13,6 +13,7 @@ use k8s::Connection;
 use kvstore_server::private_file::PrivateFile;
 use kvstore_server::snapshot;
 use model::ClusterName;
+use wire::own::Reservation;
 
 use super::record::{Record, Role, Snapshot};
 use crate::commands::chart::Object;
@@ -83,7 +84,7 @@ impl Restore {
         files::remove(&unfinished)?;
         let to = snapshot::Restore {
             data_dir: unfinished.clone(),
-            changes: stale_state(file.path(), self.cluster_name.as_ref())?,
+            changes: stale_state(file.path(), self.cluster_name.as_ref(), Reservation::new())?,
             ..Default::default()
         };
         snapshot::restore(file.path(), &to)?;

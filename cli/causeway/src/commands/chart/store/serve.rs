@@ -10,6 +10,7 @@ use anyhow::{Context, Result, bail};
 use bootstrap::files;
 use k8s::Connection;
 use kvstore_server::RecoverError;
+use kvstore_server::snapshot::Changes;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
@@ -209,7 +210,7 @@ impl Serve {
             // Members that do not hear of the restore from the API server then stop when they call this one.
             let mut replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
             replaced.extend(&own.replaces);
-            kvstore_server::force_new_cluster(&staged, &replaced)
+            kvstore_server::force_new_cluster(&staged, &replaced, &Changes::default())
                 .context("name the store that the snapshot replaces")?;
             fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
         }
@@ -279,6 +280,8 @@ fn go_on_alone(data: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
     match kvstore_server::inspect(data) {
         Err(RecoverError::NothingToKeep) => Ok(false),
         Ok(stored) if stored.is_removed => Ok(false),
-        stored => stored.and_then(|_| kvstore_server::force_new_cluster(data, replaced)).map(|()| true),
+        stored => {
+            stored.and_then(|_| kvstore_server::force_new_cluster(data, replaced, &Changes::default())).map(|()| true)
+        }
     }
 }
