@@ -112,6 +112,9 @@ impl DataDir {
     pub(crate) fn recover(&self, options: WalOptions) -> Result<Recovered, DiskError> {
         let checkpoint = Checkpoint::latest(&self.files, &self.checkpoints)?;
         if !Wal::exists(&self.files, &self.wal)? {
+            if checkpoint.as_ref().is_none_or(|checkpoint| checkpoint.index() == 0) {
+                Wal::check_never_existed(&self.files, &self.wal)?;
+            }
             return match checkpoint {
                 None => Ok(Recovered::Fresh),
                 // The first start ended after it had noted the other members.

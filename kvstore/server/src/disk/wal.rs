@@ -107,8 +107,8 @@ impl Wal {
         let header = Header::first(identity, options.segment_bytes);
         let mut housekeeping = Housekeeping::new(&files, dir, &options);
         housekeeping.sweep()?;
-        newest::forget(&files, dir)?;
         let active = Active::begin(&files, dir, housekeeping.take(header.capacity)?, header)?;
+        newest::note(&files, dir, header.sequence)?;
         let batch = Batch::new(header.identity, header.first_batch);
         let dir = dir.to_owned();
         Ok(Self {
@@ -141,7 +141,7 @@ impl Wal {
         let housekeeping = Housekeeping::new(&files, dir, &options);
         housekeeping.sweep()?;
         let mut read = replay::read(&files, dir, after_index)?;
-        newest::check(&files, dir, read.header.sequence)?;
+        newest::check(&files, dir, Some(read.header.sequence))?;
         let file = read.make_durable(&files, dir)?;
         let active = Active { file, path: read.path, header: read.header, end: read.end, last_index: read.last_index };
         let mut wal = Self {
@@ -172,6 +172,14 @@ impl Wal {
     pub(crate) fn exists(files: &SharedFiles, dir: &Path) -> Result<bool, DiskError> {
         let names = files.list(dir).map_err(DiskError::io("list", dir))?;
         Ok(names.iter().any(|name| Self::is_segment(name)))
+    }
+
+    /// For a `dir` without a log.
+    ///
+    /// # Errors
+    /// When it has had one.
+    pub(super) fn check_never_existed(files: &SharedFiles, dir: &Path) -> Result<(), DiskError> {
+        newest::check(files, dir, None)
     }
 
     pub(super) fn is_segment(name: &str) -> bool {

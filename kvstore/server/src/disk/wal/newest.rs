@@ -1,4 +1,5 @@
-//! An empty file whose name has the number of the newest segment. Without it, a log that has lost that segment would read as a shorter one.
+//! An empty file whose name has the number of the newest segment. Without it, a log that has lost that segment would read as a shorter one,
+//! or as none.
 //!
 //! It is renamed after the segment is durable, and not synced: a crash, or a release that does not know it, leaves it behind, never ahead.
 
@@ -20,20 +21,17 @@ pub(super) fn note(files: &SharedFiles, dir: &Path, sequence: u64) -> Result<(),
     noted.map_err(DiskError::io("create", &path)).or_else(|error| if error.is_full() { Ok(()) } else { Err(error) })
 }
 
+/// `last` is `None` without any segment.
+///
 /// # Errors
 /// When there was a segment after `last`.
-pub(super) fn check(files: &SharedFiles, dir: &Path, last: u64) -> Result<(), DiskError> {
+pub(super) fn check(files: &SharedFiles, dir: &Path, last: Option<u64>) -> Result<(), DiskError> {
     match find(files, dir)? {
-        Some((note, sequence)) if sequence > last => {
+        Some((note, sequence)) if Some(sequence) > last => {
             Err(DiskError::LostEnd { path: dir.join(SegmentName { sequence }.to_string()), note })
         }
         _ => Ok(()),
     }
-}
-
-/// For a new log.
-pub(super) fn forget(files: &SharedFiles, dir: &Path) -> Result<(), DiskError> {
-    find(files, dir)?.map_or(Ok(()), |(note, _)| files.remove(&note).map_err(DiskError::io("remove", &note)))
 }
 
 fn find(files: &SharedFiles, dir: &Path) -> Result<Option<(PathBuf, u64)>, DiskError> {

@@ -73,6 +73,17 @@ async fn a_member_without_its_newest_segment_starts_only_when_told_to() {
     assert_eq!(value(&mut cluster.client(0).await, "k").await.unwrap(), "early");
 }
 
+/// Regression: a small store has one segment and no checkpoint, and began anew without a word.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_its_only_segment_does_not_start() {
+    let mut cluster = Cluster::found(1, |_, _| {});
+    cluster.client(0).await.put("k", "v", None).await.unwrap();
+    cluster.kill(0);
+    fs::remove_file(cluster.configs[0].data_dir.join(FIRST_SEGMENT)).unwrap();
+    let refusal = chain(&cluster.start(0).unwrap_err());
+    assert!(refusal.contains("1.wal is missing"), "{refusal}");
+}
+
 #[derive(Debug, Clone, Copy)]
 enum Damage {
     Batch,
