@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
+use bootstrap::{Answering, DataState, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Changes, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
@@ -154,8 +154,10 @@ impl Recovery {
         }
         let saved = match &source {
             Source::OwnData => {
+                let has_files = kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data);
+                let has_memory = |member: &Answering| member.is_own && member.data == DataState::OnlyInMemory;
                 ensure!(
-                    kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data),
+                    has_files || Survey::take(layout).await?.members.iter().any(has_memory),
                     "{} has no data to go on from: run the command on another server, or give --snapshot or --empty",
                     data.display()
                 );

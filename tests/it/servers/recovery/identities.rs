@@ -37,7 +37,7 @@ pub(super) fn a_running_pod_shares_its_number_with_no_other_labels(hosts: &Hosts
     b1.run(
         "cd /mnt; key=causeway/v1/alpha/identity/reserved
          causeway kvstore set --key $key --value 11; causeway kvstore snapshot save second.snapshot
-         causeway kvstore set --key $key --value 12; causeway recover --snapshot second.snapshot --force --wait 0s
+         causeway kvstore set --key $key --value 12; causeway recover --snapshot second.snapshot --force
          causeway kvstore get $key | grep ' 11 12 '",
     )
     .map(drop)

@@ -83,6 +83,11 @@ pub(super) fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
     a1.run("causeway kvstore set --key k --value first; printf damage | dd of=$(ls /var/lib/causeway-store/wal/*.wal | head -1) conv=notrunc")?;
     a1.run("causeway recover")?;
     has_value(a1, "first")?;
+    // Regression: without any log, `recover` advised --empty, which advised to leave that out.
+    a1.run("rm /var/lib/causeway-store/wal/*.wal")?;
+    says(a1, "causeway status --brief || true", |status| status.contains("has lost its files"))?;
+    a1.run("causeway recover")?;
+    has_value(a1, "first")?;
     a1.run("causeway kvstore set --key k --value second; rm /var/lib/causeway-store/checkpoints/*")?;
     says(a1, "causeway status | grep KVStore || true", |status| !status.contains("Ok"))?;
     says(a1, "causeway status --brief || true", |status| status.contains("has lost its files"))?;
