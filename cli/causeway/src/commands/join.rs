@@ -78,6 +78,7 @@ pub(crate) async fn run(mut args: Args) -> Result<ExitCode> {
         );
     }
     bootstrap::use_own_store(&layout, address, args.host.wait).await?;
+    super::recover::outdate_rescue(&super::downgrade::data_dir(&layout)?)?;
     let since = SystemTime::now();
     if has_rejoined {
         tokio::task::block_in_place(|| bootstrap::restart(&units[1..]))?;

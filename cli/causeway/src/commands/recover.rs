@@ -23,7 +23,7 @@ use wire::own::Reservation;
 use self::later_servers::{LaterServers, later_servers};
 use self::objections::{Position, has_later_writes, losses, may_change_soon, objection, works_elsewhere, would_go_on};
 use self::ranges::reserve_ranges;
-pub(super) use self::rescue::rescue_files;
+pub(super) use self::rescue::{outdate_rescue, rescue_files};
 use self::survey::Survey;
 use super::cluster_snapshot::{check_origin, reserve, stale_state, stored_identities};
 use super::host::{self, Host};
@@ -294,6 +294,7 @@ impl Recovery {
             Some(file) => self.go_on_from_files_or(&file)?,
         }
         self.remove_needless_rescue()?;
+        outdate_rescue(&self.data)?;
         eprintln!(
             "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
              --server`, with the token of `causeway token --server`"

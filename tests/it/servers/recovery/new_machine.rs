@@ -62,7 +62,8 @@ pub(super) fn former_servers_undo_nothing(hosts: &Hosts) -> Result<()> {
     let join = "causeway join --server 192.168.50.35 $(cat /mnt/token)";
     a2.run(&format!("{PLUG_IN}; systemctl start causeway-store causeway-join causeway-agent || true"))?;
     says(a2, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
-    a2.run(join)?;
+    // Regression: the snapshot of an interrupted recovery stayed, and the next one advised to go back to it.
+    a2.run(&format!("cd /var/lib; touch causeway-store.rescued; {join}; test ! -e causeway-store.rescued"))?;
     // Regression: only the recovered server called the former ones.
     says(a2, "cat /var/lib/causeway-store/former-members", |urls| urls.contains("192.168.50.33"))?;
     for host in [a2, b1] {

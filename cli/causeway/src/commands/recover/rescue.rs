@@ -22,6 +22,16 @@ pub(in crate::commands) fn rescue_files(data: &Path) -> [PathBuf; 2] {
     [only_copy(data), spare(data)]
 }
 
+/// For a member that has got other data since a recovery failed. The next one must not go back to what that had saved.
+pub(in crate::commands) fn outdate_rescue(data: &Path) -> Result<()> {
+    let (saved, kept) = (only_copy(data), spare(data));
+    if saved.exists() {
+        std::fs::rename(&saved, &kept).with_context(|| format!("rename {}", saved.display()))?;
+        eprintln!("what an earlier `causeway recover` has saved is in {} until the next one", kept.display());
+    }
+    Ok(())
+}
+
 /// Refuses to pass over what a failed run has left. A member that still has only its memory has all that the file has.
 pub(super) fn check_none_is_left(own: Option<&Answering>, data: &Path) -> Result<()> {
     let file = only_copy(data);
