@@ -11,6 +11,7 @@ mod convert;
 mod dial;
 mod handshake;
 mod known_store;
+mod listed;
 mod low_memory_watch;
 mod member_states;
 mod members;

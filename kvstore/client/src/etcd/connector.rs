@@ -27,6 +27,7 @@ use tower_service::Service;
 use super::{
     dial::{Attempt, dial, first},
     known_store::Choice,
+    listed::Listed,
     members::Members,
     stream::Stream,
 };
@@ -129,7 +130,7 @@ impl Connector {
     }
 
     /// Asks each endpoint once, beginning after the one that took us last. A dead machine does not hold up the next.
-    async fn connect(self) -> io::Result<Stream> {
+    async fn connect(self) -> io::Result<Listed> {
         if self.0.config.current_ips().map_err(io::Error::other)?.is_some() {
             self.0.members.lock().configure(&self.0.config);
         }
@@ -155,15 +156,16 @@ impl Connector {
             let refused = refused.iter().map(|name| format!("{name}: it has the store from before a recovery"));
             io::Error::other(Vec::from_iter(failed.chain(refused)).join("; "))
         })?;
+        let stream = Listed::new(stream, &address, &self.0.config);
         self.0.members.lock().connected(address);
         Ok(stream)
     }
 }
 
 impl Service<Uri> for Connector {
-    type Response = TokioIo<Stream>;
+    type Response = TokioIo<Listed>;
     type Error = io::Error;
-    type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Stream>>> + Send>>;
+    type Future = Pin<Box<dyn Future<Output = io::Result<TokioIo<Listed>>> + Send>>;
 
     fn poll_ready(&mut self, _cx: &mut Context<'_>) -> Poll<io::Result<()>> {
         Poll::Ready(Ok(()))

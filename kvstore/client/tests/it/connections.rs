@@ -145,6 +145,18 @@ async fn a_store_is_reached_where_its_address_file_says_now() {
     assert!(put().await.unwrap_err().contains("must have IP addresses"));
     std::fs::write(&file, "127.0.0.9\r\n127.0.0.1\n127.0.0.8\n").unwrap();
     put().await.unwrap();
+
+    std::fs::remove_file(&file).unwrap();
+    tokio::time::sleep(Duration::from_millis(1_200)).await;
+    put().await.expect("without a better address, the connection stays");
+    // Regression: after a restore, clients stayed with members that had not heard of it.
+    std::fs::write(&file, "127.0.0.9").unwrap();
+    let leaving = async {
+        while !put().await.is_err_and(|error| error.contains("refused")) {
+            tokio::time::sleep(Duration::from_millis(100)).await;
+        }
+    };
+    tokio::time::timeout(Duration::from_secs(10), leaving).await.expect("the client leaves the former address");
 }
 
 /// With a balancer each endpoint got its share of the requests, and a dead one failed them.
