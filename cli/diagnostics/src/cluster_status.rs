@@ -3,6 +3,7 @@
 mod backups;
 mod placer;
 mod report;
+mod stores;
 mod workload;
 
 use std::collections::BTreeSet;
@@ -19,6 +20,7 @@ use serde_json::Value;
 use tokio::time::Instant;
 
 pub use self::report::Report;
+use self::stores::Stores;
 use self::workload::Workload;
 
 /// Agents that are asked at the same time. Each is a connection through the API server.
@@ -113,8 +115,12 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) ->
         async |pod| cluster.exec(pod, AGENT, &["causeway", "status", "-o", "json"], ANSWER).await?.json::<Healthz>();
     let answers: Vec<_> = stream::iter(&pods).map(ask).buffered(AT_ONCE).collect().await;
     let mut healthy = None;
+    let mut stores = Stores::default();
     for (pod, answer) in pods.into_iter().zip(answers) {
         let place = format!("{} on {}", pod.name, pod.node);
+        if let Ok(health) = &answer {
+            stores.add(&place, &health.kvstore_detail);
+        }
         match answer {
             Err(error) => agents.errors.add(&place, format!("its agent does not answer: {}", error.root_cause())),
             Ok(health) if health.kvstore.state != State::Ok => {
@@ -128,6 +134,7 @@ async fn ask_agents(cluster: &Cluster, pods: &[Value], agents: &mut Workload) ->
             }
         }
     }
+    stores.compare(agents);
     healthy
 }
 
