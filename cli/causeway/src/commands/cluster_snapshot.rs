@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::path::Path;
 
-use anyhow::{Result, bail};
+use anyhow::{Result, bail, ensure};
 use kvstore_server::snapshot::{self, Changes, Keys};
 use model::ClusterName;
 use wire::own::{self, Reservation};
@@ -58,7 +58,8 @@ fn live_state(cluster: Option<&ClusterName>) -> Changes {
 
 /// With the data of another cluster, all hosts would lose their ranges of addresses.
 pub(super) fn check_origin(file: &Path, cluster: &ClusterName) -> Result<()> {
-    let keys = snapshot::keys(file, &[own::ROOT.to_owned()])?;
+    let keys = snapshot::keys(file, &[own::ROOT.to_owned(), format!("{}nodes/", wire::key::STATE)])?;
+    ensure!(!keys.by_name.is_empty(), "the snapshot has no keys of Causeway or Cilium: it is of another etcd");
     let clusters: BTreeSet<_> = keys.by_name.keys().filter_map(|key| own::cluster_of_node_key(key)).collect();
     match clusters.first().filter(|_| !clusters.contains(cluster)) {
         Some(other) => {
