@@ -5,8 +5,10 @@ use std::path::Path;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use cli_support::kubernetes::{Cluster, Pod, items};
+use api::Healthz;
+use cli_support::kubernetes::{AGENT, Cluster, Pod, items};
 use cli_support::output::print;
+use futures_util::future::join_all;
 use serde_json::Value;
 
 use crate::status::Status;
@@ -15,6 +17,8 @@ use crate::status::Status;
 const RECORD: &str = "causeway-store-address";
 /// The annotation of pods that can pass a snapshot on.
 const SINCE_0_4: &str = "causeway/snapshots";
+/// Agents that are asked whether the store works.
+const MAX_AGENTS: usize = 32;
 const ASKING: Duration = Duration::from_secs(10);
 
 /// The greatest is the best to take a snapshot from.
@@ -63,12 +67,13 @@ pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Resu
         );
     }
     ensure!(placers.iter().any(|pod| pod.is_ready), "nothing is changed: no pod of causeway-store-placer runs");
-    let running = pods.iter().filter(|pod| runs_store(pod)).map(Pod::of);
-    let pod = running.max_by_key(|pod| pod.is_ready).context(
-        "nothing is changed: no pod of the store runs. Delete the Nodes that are lost, and the placer starts one elsewhere",
+    let mut running: Vec<Pod> = pods.iter().filter(|pod| runs_store(pod)).map(Pod::of).collect();
+    running.sort_by_key(|pod| !pod.is_ready);
+    let pod = first_within_reach(cluster, &running).await.context(
+        "nothing is changed: no pod of the store runs and answers. Delete the Nodes that are lost, and the placer starts one elsewhere",
     )?;
     ensure!(
-        force || !pod.is_ready,
+        force || !(running.iter().any(|pod| pod.is_ready) || serves_an_agent(cluster).await?),
         "nothing is changed: the store works. With --force it goes back to revision {revision}, and later writes are lost"
     );
     eprintln!("the store goes on from revision {revision}, on {}; later writes are lost", pod.node);
@@ -77,11 +82,35 @@ pub(super) async fn restore(cluster: &Cluster, file: &Path, force: bool) -> Resu
     let name = cluster.config().await?["data"]["cluster-name"].as_str().map(|name| format!("--cluster-name={name}"));
     let mut command = vec!["causeway", "chart", "restore-store", &cluster.namespace, RECORD, &bytes];
     command.extend(name.as_deref());
-    cluster.pipe((&pod, "store"), &command, input, &mut std::io::sink()).await?;
+    cluster.pipe((pod, "store"), &command, input, &mut std::io::sink()).await?;
     print(&format!(
-        "restored. The other members start from it; `causeway status --wait {}` waits for them\n",
-        cluster.flags()
+        "restored. The other members start from it; `causeway status --wait {}` waits for them. The former data is on {}, in \
+         data.before-move\n",
+        cluster.flags(),
+        pod.node
     ))
+}
+
+/// The pod of a node that was cut off a moment ago still counts as ready.
+async fn first_within_reach<'a>(cluster: &Cluster, pods: &'a [Pod]) -> Option<&'a Pod> {
+    for pod in pods {
+        if cluster.exec(pod, "store", &["causeway", "--version"], ASKING).await.is_ok() {
+            return Some(pod);
+        }
+    }
+    None
+}
+
+/// Members that are cut off from the API server are not ready, and may still have a leader.
+async fn serves_an_agent(cluster: &Cluster) -> Result<bool> {
+    let agents = cluster.agents().await?;
+    let has_quorum = async |pod| {
+        let printed = cluster.exec(pod, AGENT, &["causeway", "status", "-o", "json"], ASKING).await;
+        let health = printed.and_then(|printed| printed.json::<Healthz>());
+        health.is_ok_and(|health| health.kvstore_detail.quorum)
+    };
+    let asked = agents.iter().filter(|pod| pod.is_ready).take(MAX_AGENTS).map(has_quorum);
+    Ok(join_all(asked).await.contains(&true))
 }
 
 /// The pods of the store that know these commands.
