@@ -71,7 +71,7 @@ const EDGES: [Uses<'_>; 54] = [
     ("clustermesh-commands", &["api", "bootstrap", "certificates", "cli-support", "clustermesh", "diagnostics", "k8s",
         "kvstore", "model", "operator", "peering", "wire"]),
     ("connectivity", &["api", "atomic-file", "cli-support", "health", "model", "netlink"]),
-    ("kvstore-commands", &["bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
+    ("kvstore-commands", &["api", "bootstrap", "certificates", "cli-support", "kvstore", "kvstore-server"]),
     ("hubble-commands", &["api", "cli-support", "hubble-flows", "hubble-relay", "model"]),
     ("causeway", &["agent", "api", "bootstrap", "certificates", "chaos-commands", "cli-support", "clustermesh-apiserver",
         "clustermesh-commands", "connectivity", "datapath", "diagnostics", "encryption", "envoy", "health", "hubble-commands", "k8s", "kvstore",
