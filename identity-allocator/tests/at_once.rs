@@ -145,7 +145,8 @@ async fn a_new_node_avoids_the_numbers_that_another_knows_from_a_former_store() 
     let key = wire::own::reservation_key(&cluster);
     let (range, store_unknown) = (65_536..=131_071, "unknown".into());
     let inputs = ReservationInputs { identities, alarms, store_unknown, store: Arc::clone(&store), cluster, range };
-    tokio::spawn(identity_allocator::run_reservation(inputs));
+    let tasks = runtime::Tasks::default();
+    tasks.spawn("reservation", identity_allocator::run_reservation(inputs));
     tokio::time::sleep(DELAY).await;
     // Regression: the first node to return counted as knowing all numbers, although it may have been away for long.
     let spare = number_in(&store, 2).await.get();
