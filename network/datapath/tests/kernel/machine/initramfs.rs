@@ -60,11 +60,16 @@ pub(super) fn build(modules: &Path, arguments: &str) -> Vec<u8> {
     archive.bytes
 }
 
-/// The shared libraries of a program, its loader included.
+/// The shared libraries of a program, with its loader and the cache by which that finds those outside the usual folders.
 fn libraries(program: &Path) -> Vec<PathBuf> {
     let listed = Command::new("ldd").arg(program).output().unwrap();
     let listed = String::from_utf8(listed.stdout).unwrap();
-    listed.split_whitespace().filter(|word| word.starts_with('/')).map(PathBuf::from).collect()
+    listed
+        .split_whitespace()
+        .filter(|word| word.starts_with('/'))
+        .chain(["/etc/ld.so.cache"])
+        .map(PathBuf::from)
+        .collect()
 }
 
 fn find(folder: &Path, name: &str) -> Option<PathBuf> {
