@@ -37,10 +37,13 @@ impl Changes {
         let puts = self.added.iter().map(|(key, value)| {
             Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
         });
-        for write in revokes.chain(deletes).chain(puts) {
-            state.apply(runtime::now(), state.applied_term.max(FIRST.1), &Principal::Store, &write)?;
-        }
-        Ok(())
+        // They stop the writes of clients, and only a store that works can end them.
+        let alarms = std::mem::take(&mut state.alarms);
+        let mut writes = revokes.chain(deletes).chain(puts);
+        let applied =
+            writes.try_for_each(|write| state.apply(runtime::now(), FIRST.1, &Principal::Store, &write).map(drop));
+        state.alarms = alarms;
+        applied
     }
 }
 

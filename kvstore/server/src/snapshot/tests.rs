@@ -35,6 +35,21 @@ fn frames(state: &State) -> Vec<u8> {
     writer.finish().unwrap()
 }
 
+/// Regression: a store whose lost members had filled their disks could not be recovered.
+#[test]
+fn no_alarm_stops_the_changes_of_a_recovery() {
+    use crate::pb::etcdserverpb::AlarmType;
+
+    let mut state = state();
+    state.alarms.extend([(AlarmType::Nospace as i32, 9), (AlarmType::Corrupt as i32, 0)]);
+    let added = vec![("new".to_owned(), b"v".to_vec())];
+    Changes { deleted_prefixes: vec!["key/".to_owned()], added: added.clone(), ..Changes::default() }
+        .apply(&mut state)
+        .unwrap();
+    assert_eq!(Vec::from_iter(keys_of(&state, &[String::new()]).by_name), added);
+    assert_eq!(state.alarms.len(), 2);
+}
+
 #[test]
 fn snapshots_of_earlier_releases_are_still_restored() {
     let dir = tempfile::tempdir().unwrap();
