@@ -253,11 +253,13 @@ impl Recovery {
         }
         bootstrap::check_set_up(layout, options)?;
         let data = super::downgrade::data_dir(layout)?;
-        if !kvstore_server::has_member(&data)? {
+        let mut members = Survey::take(layout).await?.members;
+        let running = members.iter().find(|member| member.is_own).cloned();
+        rescue::check_none_is_left(running.as_ref(), &data)?;
+        if running.is_none() && !kvstore_server::has_member(&data)? {
             return Ok(None);
         }
         let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
-        let mut members = Survey::take(layout).await?.members;
         let later = later_servers(layout, &cluster, &Source::OwnData, &data, &members).await?;
         members.extend(later.members);
         if let Some(Answering { host, .. }) = members.iter().find(|member| !member.is_own) {
@@ -279,12 +281,22 @@ impl Recovery {
             cluster_ids: bootstrap::store_ids(&layout.pki())?,
             cluster,
             replaces_working_store: false,
-            running: None,
+            running,
         }))
     }
 
     /// Leaves the store stopped, unless it fails.
-    pub(super) async fn carry_out(mut self, layout: &Layout) -> Result<()> {
+    pub(super) async fn carry_out(self, layout: &Layout) -> Result<()> {
+        self.carry_out_quietly(layout).await?;
+        eprintln!(
+            "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
+             --server`, with the token of `causeway token --server`"
+        );
+        Ok(())
+    }
+
+    /// The same without a word of other servers.
+    pub(super) async fn carry_out_quietly(mut self, layout: &Layout) -> Result<()> {
         let rescued = match (&self.source, &self.running) {
             (Source::OwnData, Some(own)) => rescue::save(layout, own, &self.data).await?,
             _ => None,
@@ -294,12 +306,7 @@ impl Recovery {
             Some(file) => self.go_on_from_files_or(&file)?,
         }
         self.remove_needless_rescue()?;
-        outdate_rescue(&self.data)?;
-        eprintln!(
-            "this host's member is now the only one of the store. Other servers come back by `causeway join ADDRESS TOKEN \
-             --server`, with the token of `causeway token --server`"
-        );
-        Ok(())
+        outdate_rescue(&self.data)
     }
 
     /// A saved memory that the store has not gone on from may be the only copy of its writes.
@@ -330,8 +337,7 @@ impl Recovery {
         self.change_data().with_context(|| format!("go on by `causeway recover --snapshot {}`", only_copy.display()))
     }
 
-    /// [`carry_out`](Self::carry_out) without the rescue, and without a word of other servers.
-    pub(super) fn change_data(&self) -> Result<()> {
+    fn change_data(&self) -> Result<()> {
         tokio::task::block_in_place(|| {
             // The snapshot's hosts are not restored, so a second run on the new data could not tell them.
             bootstrap::note_former_hosts(&self.pki, &self.former_hosts)?;

@@ -58,7 +58,7 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     if args.force_new_cluster {
         Recovery::check(&layout, &options, Source::OwnData, false).await?.carry_out(&layout).await?;
     } else if let Some(moving) = Recovery::of_move(&layout, &options).await? {
-        match moving.change_data() {
+        match moving.carry_out_quietly(&layout).await {
             Err(error) if matches!(error.downcast_ref(), Some(RecoverError::Locked(_))) => eprintln!(
                 "the store was started by hand and still runs, so it keeps its ID: if this machine is a copy, keep the original off"
             ),

@@ -128,7 +128,10 @@ pub fn known_servers(layout: &Layout) -> Result<Vec<KnownServer>> {
 ///
 /// When this host's files cannot be read.
 pub async fn ask_members(layout: &Layout) -> Result<Vec<Answering>> {
-    ask(layout, known_hosts(layout)?).await
+    let mut hosts = known_hosts(layout)?;
+    // A member that has lost its address still runs, perhaps with the only copy of the data.
+    hosts.extend(lost_address(layout)?.map(|_| "localhost".to_owned()));
+    ask(layout, hosts).await
 }
 
 /// Asks hosts that may have become servers since this one's files were written.

@@ -102,6 +102,13 @@ pub(super) fn a_recovery_goes_on_from_memory(hosts: &Hosts) -> Result<()> {
         "cd /var/lib; test ! -e causeway-store.spare; touch causeway-store.spare
          causeway recover --snapshot causeway-store.rescued; test ! -e causeway-store.rescued; rm causeway-store.spare",
     )?;
+    has_value(a1, "second")?;
+    // Regression: a member without its address was not asked, and so was restarted.
+    a1.run(
+        "rm /var/lib/causeway-store/wal/*.wal; gateway=$(ip route show default | cut -d' ' -f3)
+         ip -4 address flush dev eth0; ip address add 192.168.50.41/24 dev eth0; ip route add default via $gateway
+         causeway up --address 192.168.50.41",
+    )?;
     has_value(a1, "second")
 }
 
