@@ -14,7 +14,7 @@ use std::process::ExitCode;
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
-use bootstrap::{Answering, DataState, EtcdOptions, Layout, SetupOptions, files};
+use bootstrap::{Answering, EtcdOptions, Layout, SetupOptions, files};
 use kvstore_server::snapshot::{self, Changes, Restore};
 use kvstore_server::{FormerMembers, RecoverError, StoredMember};
 use model::ClusterName;
@@ -155,9 +155,8 @@ impl Recovery {
         let saved = match &source {
             Source::OwnData => {
                 let has_files = kvstore_server::has_member(&data)? || kvstore_server::is_retired(&data);
-                let has_memory = |member: &Answering| member.is_own && member.data == DataState::OnlyInMemory;
                 ensure!(
-                    has_files || Survey::take(layout).await?.members.iter().any(has_memory),
+                    has_files || Survey::take(layout).await?.members.iter().any(|member| member.is_own),
                     "{} has no data to go on from: run the command on another server, or give --snapshot or --empty",
                     data.display()
                 );
@@ -326,8 +325,10 @@ impl Recovery {
         let only_copy = rescue::only_copy(&self.data);
         // What is left of lost files may load, and lack the end of the log.
         if rescued != only_copy {
+            // The member takes some seconds to notice that its files are gone.
+            let is_loss = |error: &RecoverError| error.is_damage() || matches!(error, RecoverError::NothingToKeep);
             match self.change_data() {
-                Err(error) if error.downcast_ref().is_some_and(RecoverError::is_damage) => {}
+                Err(error) if error.downcast_ref().is_some_and(is_loss) => {}
                 done => return done.with_context(|| format!("the member's data is also in {}", rescued.display())),
             }
             std::fs::rename(rescued, &only_copy).with_context(|| format!("rename {}", rescued.display()))?;

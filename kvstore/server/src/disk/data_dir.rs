@@ -123,15 +123,9 @@ impl DataDir {
                     self.files.sync_dir(&self.checkpoints).map_err(DiskError::io("sync", &self.checkpoints))?;
                     Ok(Recovered::Fresh)
                 }
-                Some(checkpoint) => Err(DiskError::NotUsable {
-                    path: self.path.clone(),
-                    rule: format!(
-                        "{} is there, but {} holds no segment of the log that goes on from it; put the log back, or restore \
-                         the member from a snapshot into an empty directory",
-                        checkpoint.path().display(),
-                        self.wal.display()
-                    ),
-                }),
+                Some(checkpoint) => {
+                    Err(DiskError::LostLog { checkpoint: checkpoint.path().to_owned(), wal: self.wal.clone() })
+                }
             };
         }
         let after_index = checkpoint.as_ref().map_or(0, Checkpoint::index);

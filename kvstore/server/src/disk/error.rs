@@ -33,6 +33,19 @@ pub(crate) enum DiskError {
         /// The problem.
         what: String,
     },
+    /// All segments of the log are gone.
+    #[error(
+        "{} is there, but {} holds no segment of the log that goes on from it; put the log back, or restore the member from a \
+         snapshot into an empty directory",
+        checkpoint.display(),
+        wal.display()
+    )]
+    LostLog {
+        /// The checkpoint that the log went on from.
+        checkpoint: PathBuf,
+        /// The log's directory.
+        wal: PathBuf,
+    },
     /// The newest segment of the log is gone.
     #[error(
         "{} is missing, and had the latest writes: put it back, replace the member if the others work, or restore a snapshot. An only \

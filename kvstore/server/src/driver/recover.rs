@@ -100,7 +100,10 @@ impl RecoverError {
     pub fn is_damage(&self) -> bool {
         match self {
             Self::Disk(error) => {
-                matches!(error.downcast_ref(), Some(DiskError::Damaged { .. } | DiskError::LostEnd { .. }))
+                matches!(
+                    error.downcast_ref(),
+                    Some(DiskError::Damaged { .. } | DiskError::LostEnd { .. } | DiskError::LostLog { .. })
+                )
             }
             Self::Checkpoint { .. } | Self::Raft(_) => true,
             _ => false,
