@@ -8,7 +8,7 @@ use anyhow::Result;
 use bytes::Bytes;
 use kvstore::{Backend, Cause, Compare, KEY_LEASE_TTL, KeyValue, LeaseId, Op, Range, Txn, list};
 use model::{ClusterName, Node, NodeName, Prefix};
-use wire::{Source, identity, ip, own};
+use wire::{Source, cluster_config, identity, ip, own};
 
 /// How long a node's key says that it is removed before it is deleted, so that API servers and mirrors pass that on.
 const ANNOUNCED: Duration = Duration::from_secs(1);
@@ -70,16 +70,22 @@ impl NodeKeys {
         }
         let first_store = store.range(Range::key(own::ipam_first_store_key(cluster))).await?;
         left.is_restored = first_store.kvs.iter().any(|kv| kv.value != format!("{:x}", first_store.header.cluster_id));
+        // After a restore no other node may have been published yet, and the operator may not have run yet.
+        let config_key = cluster_config::key(cluster);
+        let config = store.range(Range::key(config_key.clone())).await?.kvs.pop();
+        let mut cluster_id =
+            config.and_then(|kv| cluster_config::decode(&config_key, &kv.value).ok()).map(|config| config.id);
         // A new node may have got the address of this one.
         let prefix = wire::node::prefix(Source::State, cluster);
         for kv in list(store, prefix.clone(), 0).await?.kvs.iter().filter(|kv| kv.key != node_key.as_bytes()) {
             let key = String::from_utf8_lossy(&kv.key);
             let other = wire::node::decode(&key, key.strip_prefix(&prefix).unwrap_or_default(), &kv.value);
-            if let (Ok(other), None, None) = (&other, &left.published, &left.stand_in) {
-                let node = Node::new(name.clone(), cluster.clone(), other.cluster_id);
-                left.stand_in = Some((node_key.clone().into(), wire::node::encode(&node)));
-            }
+            cluster_id = cluster_id.or(other.as_ref().ok().map(|other| other.cluster_id));
             hosts.retain(|ip| !other.iter().flat_map(|node| node.addresses.iter()).any(|it| it.ip == *ip));
+        }
+        if let (Some(cluster_id), None) = (cluster_id, &left.published) {
+            let node = Node::new(name.clone(), cluster.clone(), cluster_id);
+            left.stand_in = Some((node_key.into(), wire::node::encode(&node)));
         }
         if hosts.is_empty() {
             return Ok(left);
@@ -228,5 +234,18 @@ mod tests {
         let found = list(&fake, "c", 0).await.unwrap().kvs;
         assert_eq!(found.iter().map(|kv| String::from_utf8_lossy(&kv.key)).collect::<Vec<_>>(), kept);
         assert!(NodeKeys::find(&fake, &cluster, &name).await.unwrap().is_empty());
+    }
+
+    /// Regression: the command said "removed", and agents kept the node.
+    #[tokio::test(start_paused = true)]
+    async fn a_restored_store_without_any_node_announces_the_removal() {
+        let fake = Fake::new();
+        let (cluster, name): (ClusterName, NodeName) = ("east".parse().unwrap(), "n2".parse().unwrap());
+        fake.put(own::ipam_first_store_key(&cluster).into(), "abc".into(), None).await.unwrap();
+        fake.put(cluster_config::key(&cluster).into(), r#"{"id":7}"#.into(), None).await.unwrap();
+        NodeKeys::find(&fake, &cluster, &name).await.unwrap().remove(&fake).await.unwrap();
+        let node = wire::node::encode(&Node::new(name.clone(), cluster.clone(), "7".parse().unwrap()));
+        let announced = fake.range(Range::key(wire::node::key(&cluster, &name))).await.unwrap().kvs.pop();
+        assert_eq!(announced.map(|kv| kv.value.to_vec()), wire::node::mark_removed(&node));
     }
 }
