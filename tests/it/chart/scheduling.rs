@@ -50,6 +50,11 @@ fn an_evictable_store_tolerates_only_what_its_placer_does() {
         let pod = &objects.get("Deployment", "causeway-store")["spec"]["template"];
         assert!(pod["metadata"]["annotations"]["karpenter.sh/do-not-disrupt"].is_null());
         let args = objects.container("placer")["args"].to_string();
+        // Regression: Karpenter replaced no drifted node of a member, because the pod fitted no other.
+        let affinity = &pod["spec"]["affinity"]["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"];
+        assert_eq!(affinity["nodeSelectorTerms"][1]["matchExpressions"][0]["key"], "kubernetes.io/os");
+        assert!(pod["spec"]["nodeSelector"]["causeway/store"].is_null());
+        assert!(pod["spec"]["schedulerName"] == "causeway-store-placer" && args.contains("--schedule"));
         // Regression: a taint that evicted the only member ended it before its successor had the data.
         let hand_over = objects.container("store")["lifecycle"]["preStop"].to_string();
         for words in [args, hand_over] {

@@ -78,8 +78,8 @@ spec: {policyName: {{ .name }}, validationActions: [Deny]}
   }}
   {{- $rules := list (list (join " && " $onlyLabels) "the placer may only change the labels of the store") }}
   {{- include "causeway.admissionPolicy" (merge (dict "account" "causeway-store-placer" "name" "causeway-placer-nodes" "rules" $rules) $ofNodes) }}
-  {{- $rules = list (list "request.name.startsWith('causeway-store-')" "the placer may only evict pods of the store") }}
-  {{- $ofEvictions := dict "root" . "group" "" "resources" (list "pods/eviction") "operations" (list "CREATE") }}
-  {{- include "causeway.admissionPolicy" (merge (dict "account" "causeway-store-placer" "name" "causeway-placer-evictions" "rules" $rules) $ofEvictions) }}
+  {{- $rules = list (list "request.name.startsWith('causeway-store-')" "the placer may only evict and schedule pods of the store") }}
+  {{- $ofPods := dict "root" . "group" "" "resources" (list "pods/eviction" "pods/binding" "pods/status") "operations" (list "CREATE" "UPDATE") }}
+  {{- include "causeway.admissionPolicy" (merge (dict "account" "causeway-store-placer" "name" "causeway-placer-evictions" "rules" $rules) $ofPods) }}
 {{- end }}
 {{- end }}

@@ -99,6 +99,10 @@ rules:
   - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [causeway-store], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
+  {{- if .Values.store.evictable }}
+  - {apiGroups: [""], resources: [pods/binding], verbs: [create]}
+  - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
+  {{- end }}
 ---
 apiVersion: apps/v1
 kind: Deployment
@@ -136,6 +140,7 @@ spec:
             {{- end }}
             {{- if .Values.store.evictable }}
             - --only-harmless-taints
+            - --schedule
             {{- end }}
             {{- if .Values.store.useWorkers }}
             - --use-workers

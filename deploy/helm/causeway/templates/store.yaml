@@ -49,24 +49,41 @@ spec:
         {{- end }}
     spec:
       {{- $place := dict "tolerations" (list (dict "operator" "Exists")) "nodeSelector" (ternary dict (dict "causeway/store" "true") (not $announces)) }}
-      {{- /* Karpenter deletes a node under a pod that tolerates its taint, without an eviction. */}}
-      {{- if $store.evictable }}
-        {{- $tolerations := list }}
-        {{- range include "causeway.harmlessTaints" . | fromYamlArray }}{{ $tolerations = append $tolerations (dict "key" . "operator" "Exists") }}{{ end }}
-        {{- $_ := set $place "tolerations" $tolerations }}
-      {{- end }}
       {{- if $announces }}
         {{- /* The port alone would not keep a new pod away from an old one while store.port changes. */}}
         {{- $apart := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (dict "k8s-app" "causeway-store")) }}
         {{- $_ := set $place "affinity" (dict "podAntiAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" (list $apart))) }}
+      {{- end }}
+      {{- if $store.evictable }}
+        {{- /* Karpenter deletes a node under a pod that tolerates its taint, without an eviction. */}}
+        {{- $tolerations := list }}
+        {{- range include "causeway.harmlessTaints" . | fromYamlArray }}
+          {{- /* A member stays on a node that is cordoned or down, but an autoscaler must not count on one. */}}
+          {{- $effect := ternary (dict "effect" "NoExecute") dict (hasPrefix "node.kubernetes.io/" .) }}
+          {{- $tolerations = append $tolerations (merge (dict "key" . "operator" "Exists") $effect) }}
+        {{- end }}
+        {{- /* The first term is for a member on a node that new values exclude, whose pod the kubelet would refuse. */}}
+        {{- $hasMember := list (dict "key" "causeway/store" "operator" "In" "values" (list "true")) }}
+        {{- $mayGetOne := list }}
+        {{- range $key, $value := $store.nodeSelector | default (dict "kubernetes.io/os" "linux") }}
+          {{- $mayGetOne = append $mayGetOne (dict "key" $key "operator" "In" "values" (list (toString $value))) }}
+        {{- end }}
+        {{- $terms := dict "nodeSelectorTerms" (list (dict "matchExpressions" $hasMember) (dict "matchExpressions" $mayGetOne)) }}
+        {{- $_ := set $place.affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $terms) }}
+        {{- $_ := set $place "nodeSelector" dict }}
+        {{- $_ := set $place "tolerations" $tolerations }}
+      # The placer binds the pods. Affinity, tolerations and spread tell autoscalers where a member could go.
+      schedulerName: causeway-store-placer
+      topologySpreadConstraints:
+        - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {k8s-app: causeway-store}}}
       {{- end }}
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
       {{- if $announces }}
       serviceAccountName: causeway-store
       # Unless it is set here, the API server fills this older field, and from it restores a name that a later manifest removes.
       serviceAccount: causeway-store
-      # For a member that hands its data over.
-      terminationGracePeriodSeconds: 120
+      # For a member that hands its data over. In a pool, the machine that takes it may not have started yet.
+      terminationGracePeriodSeconds: {{ ternary 600 120 $store.evictable }}
       {{- else }}
       nodeName: {{ quote $node }}
       automountServiceAccountToken: false

@@ -13,7 +13,7 @@ const TAINT: &str = "node.cilium.io/agent-not-ready";
 
 /// Regression: the operator and the placer could change any field of any Node, and the placer could evict any pod.
 pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
-    cluster.install("defaultsOf=0.4.0,annotateK8sNode=true")?;
+    cluster.install("defaultsOf=0.4.0,annotateK8sNode=true,store.evictable=true")?;
     let taints = json!([{"key": TAINT, "effect": "NoSchedule"}, {"key": "node.kubernetes.io/not-ready", "effect": "NoSchedule"}]);
     let metadata = json!({"name": "other", "labels": {"zone": "a"}});
     cluster
@@ -32,14 +32,13 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
     let status = |body| patch("node --subresource=status", body);
     let condition = |kind: &str| status(json!({"status": {"conditions": [{"type": kind, "status": "False"}]}}));
     let annotation = json!({"metadata": {"annotations": {"a": "b"}}});
-    let evict = |pod: &str| {
-        let file = cluster.api.home.join(pod);
-        std::fs::write(
-            &file,
-            json!({"apiVersion": "policy/v1", "kind": "Eviction", "metadata": {"name": pod}}).to_string(),
-        )?;
-        anyhow::Ok(format!("create --raw {CORE}/pods/{pod}/eviction -f {}", file.display()))
+    let post = |pod: &str, kind: &str, version: &str| {
+        let (file, target) = (cluster.api.home.join(format!("{pod}-{kind}")), json!({"kind": "Node", "name": "other"}));
+        let body = json!({"apiVersion": version, "kind": kind, "metadata": {"name": pod}, "target": target});
+        std::fs::write(&file, body.to_string())?;
+        anyhow::Ok(format!("create --raw {CORE}/pods/{pod}/{} -f {}", kind.to_lowercase(), file.display()))
     };
+    let (evict, bind) = (|pod| post(pod, "Eviction", "policy/v1"), |pod| post(pod, "Binding", "v1"));
     for (account, node, command, is_allowed) in [
         ("causeway-operator", "own", patch("node", json!({"spec": {"taints": [taints[1]]}})), true),
         ("causeway-operator", "own", patch("node", json!({"spec": {"taints": [taints[0]]}})), false),
@@ -52,6 +51,8 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
         ("causeway-store-placer", "own", patch("node", json!({"spec": {"taints": []}})), false),
         ("causeway-store-placer", "own", evict("causeway-store-1")?, true),
         ("causeway-store-placer", "own", evict("coredns-1")?, false),
+        ("causeway-store-placer", "own", bind("causeway-store-1")?, true),
+        ("causeway-store-placer", "own", bind("coredns-1")?, false),
         ("causeway", "other", patch("ciliumnode", annotation.clone()), true),
         ("causeway", "own", patch("ciliumnode", annotation.clone()), false),
         ("causeway", "other", status(annotation.clone()), true),

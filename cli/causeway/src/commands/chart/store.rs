@@ -3,7 +3,7 @@
 //! ```text
 //!   placer ──writes──> the record (a ConfigMap) <──adds its address, or says that its data is gone── each store pod
 //!     │                     └──> the members' addresses, which clients keep as a file
-//!     ├──> labels Nodes and scales the Deployment, so that each member gets a pod
+//!     ├──> labels Nodes and scales the Deployment, so that each member gets a pod, and binds the pods of an evictable store
 //!     └──> adds, promotes and removes members of the store
 //! ```
 //! Only the placer decides that a cluster is founded. A pod that finds an empty disk or a restored snapshot reports that, and waits.
@@ -19,6 +19,7 @@ mod placer;
 mod plan;
 mod record;
 mod restore;
+mod scheduler;
 mod serve;
 mod standing;
 mod survey;

@@ -2,11 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use anyhow::{Context, Result};
+use anyhow::Result;
 use k8s::Connection;
-use serde_json::Value;
 
-use super::node::{CONTROL_PLANE, LABEL, Node, Nodes, Selector, ZONE};
+use super::node::{self, CONTROL_PLANE, LABEL, Node, Nodes, Selector, ZONE};
 use super::record::Members;
 use super::workload::Workload;
 
@@ -67,11 +66,6 @@ impl Candidates<'_> {
     }
 
     async fn list(&self, query: &str) -> Result<Nodes> {
-        let read = |object: &Value| {
-            let name = object["metadata"]["name"].as_str()?;
-            Some((name.to_owned(), Node::of(object, self.selector, self.workload.has_pod_on(name))))
-        };
-        let list = self.connection.get(&format!("/api/v1/nodes?{query}")).await.context("list Nodes")?;
-        Ok(list.unwrap_or_default()["items"].as_array().into_iter().flatten().filter_map(read).collect())
+        node::list(self.connection, query, self.selector, |name| self.workload.has_pod_on(name)).await
     }
 }

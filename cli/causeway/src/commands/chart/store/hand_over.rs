@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use anyhow::{Context, Result};
 use k8s::Connection;
+use serde_json::Value;
 
-use super::node::{Node, Selector};
+use super::node::{self, Node, Selector};
 use super::plan::FEW;
 use super::record::{Members, Record};
 use crate::commands::chart::Object;
@@ -17,7 +18,8 @@ use crate::commands::chart::Object;
 const AT_LEAST: Duration = Duration::from_secs(2);
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_millis(500);
-/// How long the placer may take to name a successor. The same drain may have evicted it.
+/// How long the placer may take to name a successor for a cordoned node. The same drain may have evicted it. A machine that is
+/// removed takes its disk along, and its replacement may still be starting, so there the pod stays for as long as it may.
 const FOR_SUCCESSOR: Duration = Duration::from_secs(20);
 
 #[derive(clap::Args)]
@@ -43,23 +45,23 @@ impl HandOver {
     pub(crate) async fn run(self) -> Result<()> {
         // Without an API server there is no drain.
         let (is_leaving, ()) = tokio::join!(tokio::time::timeout(AT_LEAST, self.leaving()), runtime::sleep(AT_LEAST));
-        let Ok(Ok(Some(connection))) = is_leaving else { return Ok(()) };
-        let began = runtime::now();
+        let Ok(Ok(Some((connection, object)))) = is_leaving else { return Ok(()) };
+        let (began, may_return) = (runtime::now(), !node::is_being_removed(&object));
         loop {
             let record = Record::read(&connection, &self.record.namespace, &self.record.name).await?;
             match duty(&record.members, &self.node_name) {
                 Duty::None => return Ok(()),
-                Duty::WaitForSuccessor if runtime::now() - began > FOR_SUCCESSOR => return Ok(()),
+                Duty::WaitForSuccessor if may_return && runtime::now() - began > FOR_SUCCESSOR => return Ok(()),
                 _ => runtime::sleep(EVERY).await,
             }
         }
     }
 
-    /// A connection, if this node is leaving.
-    async fn leaving(&self) -> Result<Option<Connection>> {
+    /// A connection and the Node, if this is leaving.
+    async fn leaving(&self) -> Result<Option<(Connection, Value)>> {
         let connection = Connection::open(&self.record.api_server).await?;
         let object = connection.get(&format!("/api/v1/nodes/{}", self.node_name)).await?.context("the Node is gone")?;
-        Ok(Node::of(&object, &self.selector, true).is_leaving.then_some(connection))
+        Ok(Node::of(&object, &self.selector, true).is_leaving.then_some((connection, object)))
     }
 }
 

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 
+use anyhow::{Context, Result};
+use k8s::Connection;
 use serde_json::Value;
 
 /// The label that the store's pods select.
@@ -34,7 +36,7 @@ pub(super) struct Node {
 }
 
 /// Which Nodes may have a member
-#[derive(clap::Args, Default)]
+#[derive(clap::Args, Clone, Default)]
 pub(super) struct Selector {
     /// Label that a Node needs to get a member; may be given several times
     #[arg(long, value_name = "KEY=VALUE")]
@@ -77,7 +79,6 @@ impl Node {
         let taints = taints.filter(|taint| taint["effect"] != "PreferNoSchedule");
         let taints: Vec<&str> = taints.filter_map(|taint| taint["key"].as_str()).collect();
         let is_tainted = taints.iter().any(|key| selector.harmless_taint.iter().all(|harmless| harmless != key));
-        let is_removed = !metadata["deletionTimestamp"].is_null() || taints.iter().any(|key| LEAVING.contains(key));
         let is_down = conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown");
         // Clouds and repair tools taint a node that is down, and it may still return.
         let is_kept_for_others = is_tainted && selector.only_harmless_taints && !is_down;
@@ -85,7 +86,7 @@ impl Node {
         Self {
             is_excluded: is_other || !selector.node_label.iter().all(has),
             is_down,
-            is_leaving: is_removed || takes_no_pod,
+            is_leaving: is_being_removed(object) || takes_no_pod,
             is_worker: labels[CONTROL_PLANE].is_null(),
             is_tainted,
             lacks_label: labels[LABEL] != "true",
@@ -99,4 +100,24 @@ impl Node {
     pub(super) fn is_usable(&self) -> bool {
         !(self.is_excluded || self.is_down || self.is_leaving)
     }
+}
+
+/// Whether the machine of this Node ends for good, which a cordon does not tell.
+pub(super) fn is_being_removed(object: &Value) -> bool {
+    let mut taints = object["spec"]["taints"].as_array().into_iter().flatten();
+    !object["metadata"]["deletionTimestamp"].is_null() || taints.any(|it| LEAVING.iter().any(|key| it["key"] == *key))
+}
+
+pub(super) async fn list(
+    connection: &Connection,
+    query: &str,
+    selector: &Selector,
+    has_pod: impl Fn(&str) -> bool,
+) -> Result<Nodes> {
+    let read = |object: &Value| {
+        let name = object["metadata"]["name"].as_str()?;
+        Some((name.to_owned(), Node::of(object, selector, has_pod(name))))
+    };
+    let list = connection.get(&format!("/api/v1/nodes?{query}")).await.context("list Nodes")?;
+    Ok(list.unwrap_or_default()["items"].as_array().into_iter().flatten().filter_map(read).collect())
 }

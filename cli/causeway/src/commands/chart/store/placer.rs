@@ -12,6 +12,7 @@ use super::candidates::Candidates;
 use super::node::{Node, Nodes, Selector};
 use super::plan::{Plan, with_other_disks};
 use super::record::{Members, Notes, Record, Role};
+use super::scheduler::Scheduler;
 use super::workload::Workload;
 use super::{membership, survey};
 use crate::commands::chart::{Object, store_users};
@@ -49,6 +50,9 @@ pub(crate) struct Placer {
     /// Port on which members reach each other
     #[arg(long, default_value_t = 12380)]
     peer_port: u16,
+    /// Bind the store's pods that name the placer as their scheduler, and keep one waiting while a lost voter has no node
+    #[arg(long, conflicts_with = "once")]
+    schedule: bool,
     /// Take one step, and end
     #[arg(long)]
     once: bool,
@@ -83,6 +87,10 @@ impl Placer {
             let dir = self.store.parent().context("--store has no directory")?.to_owned();
             process.tasks.spawn("certificate", request_certificate(connection.clone(), dir, client_dir, certified));
         }
+        if self.schedule {
+            let scheduler = Scheduler::new(connection.clone(), self.record.namespace.clone(), self.selector.clone());
+            process.tasks.spawn("store-scheduler", schedule(scheduler));
+        }
         process.tasks.spawn("store-placer", async move {
             // Without its certificate it would take a store that runs for a silent one.
             if self.client_dir.is_some() && self.has_members(&connection).await {
@@ -90,11 +98,7 @@ impl Placer {
             }
             let mut said = None;
             loop {
-                let problem = self.step(&connection, &mut memory).await.err().map(|error| format!("{error:#}"));
-                if let Some(problem) = problem.as_ref().filter(|_| problem != said) {
-                    tracing::warn!("cannot place the store yet: {problem}");
-                }
-                said = problem;
+                warn_once(&mut said, self.step(&connection, &mut memory).await);
                 runtime::sleep(EVERY).await;
             }
         });
@@ -152,7 +156,7 @@ impl Placer {
         record.write_with(connection, members, loss).await?;
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
-            workload.update(members, &existing, &plan.labelled()).await?;
+            workload.update(members, &existing, &plan.labelled(), self.schedule && plan.lacks_voter()).await?;
         }
         let missing = selector.only_node.as_ref().filter(|name| !existing.contains_key(*name));
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
@@ -200,6 +204,23 @@ impl Placer {
             Err(error) => Err(error),
         }
     }
+}
+
+/// It runs beside the steps, which may wait for the very members whose pods it has to bind.
+async fn schedule(mut scheduler: Scheduler) {
+    let mut said = None;
+    loop {
+        warn_once(&mut said, scheduler.step().await);
+        runtime::sleep(EVERY).await;
+    }
+}
+
+fn warn_once(said: &mut Option<String>, step: Result<()>) {
+    let problem = step.err().map(|error| format!("{error:#}"));
+    if let Some(problem) = problem.as_ref().filter(|_| problem != *said) {
+        tracing::warn!("cannot place the store yet: {problem}");
+    }
+    *said = problem;
 }
 
 /// It runs beside the steps, because the first pod that can sign needs the placer for its start. A refusal ends the process.

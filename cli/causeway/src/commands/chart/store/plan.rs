@@ -106,6 +106,12 @@ impl Plan<'_> {
         Some(format!("it has {has} of {limit} members, because usable nodes {place} number {nodes}{even}: {remedy}"))
     }
 
+    /// Whether a voter is lost that no node can replace. One more node would then make the store survive one more loss.
+    pub(super) fn lacks_voter(&self) -> bool {
+        let is_even = self.members.len().is_multiple_of(2) && self.members.values().all(Member::is_voter);
+        is_even && self.shortfall().is_some()
+    }
+
     /// What to do about voters whose nodes are down.
     pub(super) fn awaited(&self) -> Option<String> {
         let is_down = |name: &String| self.nodes.get(name).is_some_and(|node| node.is_down);

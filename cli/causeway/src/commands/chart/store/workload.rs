@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, Result};
 use k8s::Connection;
-use serde_json::json;
+use serde_json::{Value, json};
 
 use super::node::{LABEL, LEARNER, Nodes};
 use super::record::Members;
@@ -22,9 +22,7 @@ pub(super) struct Workload<'a> {
 
 impl<'a> Workload<'a> {
     pub(super) async fn read(connection: &'a Connection, namespace: &'a str) -> Result<Self> {
-        let list = connection.get(&format!("/api/v1/namespaces/{namespace}/pods?labelSelector=k8s-app%3D{NAME}")).await;
-        let list = list.context("list the pods of the store")?.unwrap_or_default();
-        let pods = list["items"].as_array().into_iter().flatten();
+        let pods = pods(connection, namespace).await?.into_iter();
         let pods =
             pods.filter(|pod| pod["metadata"]["deletionTimestamp"].is_null() && pod["status"]["phase"] != "Failed");
         let pods = pods.filter_map(|pod| {
@@ -37,7 +35,14 @@ impl<'a> Workload<'a> {
         self.pods.values().any(|name| name == node)
     }
 
-    pub(super) async fn update(&self, members: &Members, nodes: &Nodes, labelled: &BTreeSet<&String>) -> Result<()> {
+    /// With `asks_for_node` there is one more pod, which finds no node.
+    pub(super) async fn update(
+        &self,
+        members: &Members,
+        nodes: &Nodes,
+        labelled: &BTreeSet<&String>,
+        asks_for_node: bool,
+    ) -> Result<()> {
         let Self { connection, namespace, .. } = self;
         for (name, node) in nodes {
             let gets_store = labelled.contains(name);
@@ -57,8 +62,8 @@ impl<'a> Workload<'a> {
         // A smaller Deployment could lose any pod. So those without a member are evicted first, and their successors, which
         // find no node, are the ones to go.
         let idle: Vec<_> = self.pods.iter().filter(|(_, node)| !members.contains_key(*node)).collect();
-        let (path, replicas) =
-            (format!("/apis/apps/v1/namespaces/{namespace}/deployments/{NAME}/scale"), members.len() + idle.len());
+        let path = format!("/apis/apps/v1/namespaces/{namespace}/deployments/{NAME}/scale");
+        let replicas = members.len() + idle.len() + usize::from(asks_for_node);
         if connection.get(&path).await?.unwrap_or_default()["spec"]["replicas"] != replicas {
             connection.patch(&path, &json!({"spec": {"replicas": replicas}})).await.context("scale the store")?;
         }
@@ -72,4 +77,10 @@ impl<'a> Workload<'a> {
         }
         Ok(())
     }
+}
+
+pub(super) async fn pods(connection: &Connection, namespace: &str) -> Result<Vec<Value>> {
+    let list = connection.get(&format!("/api/v1/namespaces/{namespace}/pods?labelSelector=k8s-app%3D{NAME}")).await;
+    let list = list.context("list the pods of the store")?.unwrap_or_default();
+    Ok(list["items"].as_array().cloned().unwrap_or_default())
 }

@@ -251,6 +251,18 @@ fn workers_fill_up_the_control_plane_if_that_is_asked_for() {
 }
 
 #[test]
+fn only_a_voter_without_a_replacement_asks_for_a_node() {
+    let asks = |limit, nodes| with_plan(limit, nodes, |plan| plan.lacks_voter());
+    assert!(asks(3, "a voter, b voter") && asks(5, "a voter, b voter, c voter, d voter"));
+    for nodes in
+        ["a voter", "a voter, b", "a voter, b voter, c", "a voter cordoned, b learner", "a voter, b voter, c voter"]
+    {
+        assert!(!asks(3, nodes), "{nodes}");
+    }
+    assert!(!asks(1, "a voter, b voter") && !asks(5, "a voter, b voter, c voter"));
+}
+
+#[test]
 fn an_autoscaler_takes_a_node_without_a_cordon() {
     check(&[
         (3, "a voter karpenter.sh/disrupted evicted, b voter, c voter, d", "bc"),

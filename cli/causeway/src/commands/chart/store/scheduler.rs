@@ -1,0 +1,174 @@
+//! Binds the pods of an evictable store to the nodes of its members.
+//!
+//! An autoscaler removes a node only if its pods fit another one, which may not exist yet. So these pods fit every node that could
+//! get a member. Kubernetes' scheduler would take that at its word, and bring the store's keys to nodes without a member.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use anyhow::{Context, Result};
+use k8s::Connection;
+use serde_json::{Value, json};
+
+use super::node::{self, LABEL, Node, Nodes, Selector};
+use super::workload;
+
+/// The `schedulerName` of such pods.
+const NAME: &str = "causeway-store-placer";
+/// The pause before a kubelet that has refused a pod gets the next one. Refused pods stay until Kubernetes collects them.
+const AFTER_FAILURE: Duration = Duration::from_secs(30);
+/// How long a pod has no node before it asks for one. Each move has moments without one, and a machine costs money.
+const BEFORE_ASKING: Duration = Duration::from_secs(5);
+
+pub(super) struct Scheduler {
+    connection: Connection,
+    namespace: String,
+    selector: Selector,
+    /// When each node last got a pod.
+    bound_at: BTreeMap<String, Instant>,
+    lacks_node_since: Option<Instant>,
+}
+
+#[derive(Debug, PartialEq, Eq)]
+enum Decision<'a> {
+    Bind(&'a str),
+    /// A member's node takes the pod soon, or it stands for a member that is handing its data over. An autoscaler must not start a machine for it.
+    Wait,
+    NoNode,
+}
+
+impl Scheduler {
+    pub(super) fn new(connection: Connection, namespace: String, selector: Selector) -> Self {
+        Self { connection, namespace, selector, bound_at: BTreeMap::new(), lacks_node_since: None }
+    }
+
+    pub(super) async fn step(&mut self) -> Result<()> {
+        let pods = workload::pods(&self.connection, &self.namespace).await?;
+        let mut waiting: Vec<_> = pods.iter().filter(|pod| is_waiting(pod)).collect();
+        // One that has asked for a node goes on doing so until it is bound.
+        waiting.sort_by_key(|pod| !has_asked(pod));
+        if waiting.is_empty() {
+            self.lacks_node_since = None;
+            return Ok(());
+        }
+        let labelled = format!("labelSelector={LABEL}%3Dtrue");
+        let nodes = node::list(&self.connection, &labelled, &self.selector, |_| false).await?;
+        self.bound_at.retain(|_, at| runtime::now() - *at < AFTER_FAILURE);
+        let decisions = decide(&pods, &nodes, |node| self.bound_at.contains_key(node));
+        let lacks_node = decisions.contains(&Decision::NoNode);
+        self.lacks_node_since = lacks_node.then(|| self.lacks_node_since.unwrap_or_else(runtime::now));
+        let may_ask = self.lacks_node_since.is_some_and(|since| runtime::now() - since >= BEFORE_ASKING);
+        for (pod, decision) in waiting.into_iter().zip(decisions) {
+            match decision {
+                Decision::Bind(node) => self.bind(pod, node).await?,
+                Decision::NoNode if may_ask && !has_asked(pod) => self.ask_for_node(pod).await?,
+                Decision::NoNode | Decision::Wait => {}
+            }
+        }
+        Ok(())
+    }
+
+    async fn bind(&mut self, pod: &Value, node: &str) -> Result<()> {
+        let name = name_of(pod);
+        let target = json!({"kind": "Node", "name": node});
+        let binding = json!({"apiVersion": "v1", "kind": "Binding", "metadata": {"name": name}, "target": target});
+        let path = format!("/api/v1/namespaces/{}/pods/{name}/binding/{name}", self.namespace);
+        self.connection.create(&path, &binding).await.with_context(|| format!("bind the pod {name} to {node}"))?;
+        self.bound_at.insert(node.to_owned(), runtime::now());
+        Ok(())
+    }
+
+    /// Autoscalers add nodes for pods with this condition.
+    async fn ask_for_node(&self, pod: &Value) -> Result<()> {
+        let condition = json!({
+            "type": "PodScheduled",
+            "status": "False",
+            "reason": "Unschedulable",
+            "message": "no node is free for a member of the store: add one, or uncordon a drained one",
+            "lastTransitionTime": format!("{:.0}", jiff::Timestamp::now()),
+        });
+        let version = &pod["metadata"]["resourceVersion"];
+        let patch = json!({"metadata": {"resourceVersion": version}, "status": {"conditions": [condition]}});
+        let name = name_of(pod);
+        let path = format!("/api/v1/namespaces/{}/pods/{name}/status", self.namespace);
+        self.connection.patch(&path, &patch).await.map(drop).with_context(|| format!("ask for a node for {name}"))
+    }
+}
+
+/// A decision for each pod that waits. `nodes` are those with the label.
+fn decide<'a>(pods: &[Value], nodes: &'a Nodes, is_just_bound: impl Fn(&str) -> bool) -> Vec<Decision<'a>> {
+    let has_successor = nodes.values().any(|node| node.has_learner);
+    let place = |(name, node): (&'a String, &Node)| {
+        let on_node = pods.iter().filter(|pod| pod["spec"]["nodeName"] == **name);
+        let (ended, running): (Vec<_>, Vec<_>) = on_node.partition(|pod| has_ended(pod));
+        if running.iter().any(|pod| !is_deleted(pod)) {
+            return None;
+        }
+        if node.is_tainted {
+            return (has_successor && !running.is_empty()).then_some(Decision::Wait);
+        }
+        let has_refused = !ended.is_empty() && is_just_bound(name);
+        Some(if running.is_empty() && !has_refused { Decision::Bind(name) } else { Decision::Wait })
+    };
+    let mut nodes: Vec<_> = nodes.iter().collect();
+    nodes.sort_by_key(|(_, node)| (node.is_down, node.has_learner));
+    let mut decisions: Vec<_> = nodes.into_iter().filter_map(place).collect();
+    decisions.sort_by_key(|decision| *decision == Decision::Wait);
+    decisions.resize_with(pods.iter().filter(|pod| is_waiting(pod)).count(), || Decision::NoNode);
+    decisions
+}
+
+fn is_waiting(pod: &Value) -> bool {
+    pod["spec"]["schedulerName"] == NAME && pod["spec"]["nodeName"].is_null() && !is_deleted(pod) && !has_ended(pod)
+}
+
+fn has_asked(pod: &Value) -> bool {
+    pod["status"]["conditions"].as_array().into_iter().flatten().any(|condition| condition["reason"] == "Unschedulable")
+}
+
+fn is_deleted(pod: &Value) -> bool {
+    !pod["metadata"]["deletionTimestamp"].is_null()
+}
+
+fn has_ended(pod: &Value) -> bool {
+    matches!(pod["status"]["phase"].as_str(), Some("Failed" | "Succeeded"))
+}
+
+fn name_of(pod: &Value) -> &str {
+    pod["metadata"]["name"].as_str().unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::Decision::{Bind, NoNode, Wait};
+    use super::*;
+
+    #[test]
+    fn a_pod_goes_only_to_a_members_node_that_has_none() {
+        let waiting = json!({"spec": {"schedulerName": NAME}});
+        let of_kubernetes = json!({"spec": {"schedulerName": "default-scheduler"}});
+        let on = |node: &str, phase: &str| json!({"spec": {"nodeName": node}, "status": {"phase": phase}});
+        let ending = |node: &str| json!({"metadata": {"deletionTimestamp": "now"}, "spec": {"nodeName": node}});
+        let mut nodes = Nodes::from([
+            ("down".to_owned(), Node { is_down: true, ..Node::DELETED }),
+            ("tainted".to_owned(), Node { is_tainted: true, ..Node::DELETED }),
+            ("up".to_owned(), Node::DELETED),
+        ]);
+        for (others, is_just_bound, wanted) in [
+            (vec![], true, vec![Bind("up"), Bind("down"), NoNode]),
+            (vec![of_kubernetes, on("up", "Running")], false, vec![Bind("down"), NoNode]),
+            (vec![ending("up")], false, vec![Bind("down"), Wait, NoNode]),
+            (vec![ending("up"), on("up", "Pending"), on("down", "Running")], false, vec![NoNode]),
+            (vec![on("up", "Failed")], true, vec![Bind("down"), Wait]),
+            (vec![on("up", "Failed")], false, vec![Bind("up")]),
+        ] {
+            let pods = [others, vec![waiting.clone(); wanted.len()]].concat();
+            assert_eq!(decide(&pods, &nodes, |_| is_just_bound), wanted, "{pods:?}");
+        }
+        // Regression: Karpenter started two machines for the only member.
+        let pods = [ending("tainted"), on("down", "Running"), waiting.clone(), waiting];
+        assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), NoNode]);
+        nodes.insert("up".to_owned(), Node { has_learner: true, ..Node::DELETED });
+        assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), Wait]);
+    }
+}
