@@ -82,6 +82,9 @@ fn on_plain_nodes(args: &Args) -> Result<Command> {
 }
 
 fn on_kubernetes(args: &Args) -> Result<Command> {
+    if args.long || args.only.as_ref().is_some_and(|names| names.contains("karpenter")) {
+        kubernetes::install_karpenter()?;
+    }
     let mut demo = if args.down || args.only.is_some() {
         repo::build(&["testbed"])?;
         kubernetes::stage_command("debug")

@@ -3,6 +3,7 @@
 //! conda-forge has its programs as packages, which `micromamba` installs in seconds. Without `micromamba` the API server,
 //! kube-proxy and Helm are built from their Go modules, which takes minutes, once.
 
+use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
@@ -74,6 +75,17 @@ pub(crate) fn stage() -> Result<Command> {
     write_image("debug", "causeway", image::NAME)?;
     write_image("debug", "causeway-next", "localhost/causeway:next")?;
     Ok(stage_command("debug"))
+}
+
+/// Builds Karpenter, which one of the chaos scenarios runs, and copies its CustomResourceDefinitions.
+pub(crate) fn install_karpenter() -> Result<()> {
+    peers::build_these(&["karpenter"])?;
+    let (module, folder) = (peers::files_of("karpenter", "sigs.k8s.io/karpenter")?, directory().join("karpenter"));
+    fs::create_dir_all(&folder)?;
+    for file in [repo::files(&module.join("pkg/apis/crds"))?, repo::files(&module.join("kwok/apis/crds"))?].concat() {
+        fs::write(folder.join(file.file_name().unwrap_or_default()), fs::read(&file)?)?;
+    }
+    Ok(())
 }
 
 /// Installs what nodes run, with today's image, and gives each earlier release an image beside its binaries.

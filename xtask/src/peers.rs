@@ -66,7 +66,7 @@ const SLOW: [Peer; 10] = [
 ];
 
 /// Peers that only `--kubernetes` and its benchmark need.
-const KUBERNETES: [Peer; 4] = [
+const KUBERNETES: [Peer; 5] = [
     Peer { name: "containerd", module: "containerd", package: "github.com/containerd/containerd/v2/cmd/containerd" },
     Peer {
         name: "containerd-shim-runc-v2",
@@ -74,6 +74,7 @@ const KUBERNETES: [Peer; 4] = [
         package: "github.com/containerd/containerd/v2/cmd/containerd-shim-runc-v2",
     },
     Peer { name: "ctr", module: "containerd", package: "github.com/containerd/containerd/v2/cmd/ctr" },
+    Peer { name: "karpenter", module: "karpenter", package: "sigs.k8s.io/karpenter/kwok" },
     Peer { name: "kube-informers", module: "kube-apiserver", package: "./informers" },
 ];
 
@@ -184,6 +185,14 @@ fn build_all(peers: impl Iterator<Item = &'static Peer>) -> Result<Peers> {
 /// The path of a peer's binary.
 pub(crate) fn binary(name: &str) -> PathBuf {
     repo::target().join("peers").join(name)
+}
+
+/// Where Go has the files of a module, in the version that this folder of `tests/interop` pins.
+pub(crate) fn files_of(folder: &str, name: &str) -> Result<PathBuf> {
+    let mut go = Command::new("go");
+    go.args(["mod", "download", "-json", name]).current_dir(repo::root().join("tests/interop").join(folder));
+    let found: serde_json::Value = serde_json::from_str(&repo::output(&mut go)?)?;
+    found["Dir"].as_str().map(PathBuf::from).with_context(|| format!("Go cannot get {name}: {found}"))
 }
 
 fn stamp(name: &str) -> PathBuf {

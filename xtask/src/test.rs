@@ -131,6 +131,7 @@ pub(crate) fn run(args: &Args) -> Result<()> {
         return on_this_kernel.and(in_guests);
     }
     if args.kubernetes {
+        kubernetes::install_karpenter()?;
         return repo::run(kubernetes::stage()?.arg("--chaos").args(args.long.then_some("--long")));
     }
     if args.random_faults {

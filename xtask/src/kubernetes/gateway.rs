@@ -5,8 +5,7 @@ use std::fs;
 use std::path::PathBuf;
 use std::process::Command;
 
-use anyhow::{Context, Result};
-use serde_json::Value;
+use anyhow::Result;
 
 use super::{directory, install_nodes, write_image};
 use crate::image::{self, Image};
@@ -54,10 +53,6 @@ fn prepare() -> Result<()> {
     Ok(())
 }
 
-/// Where Go has the files of a module, in the version that the suite pins.
 fn module(name: &str) -> Result<PathBuf> {
-    let mut go = Command::new("go");
-    go.args(["mod", "download", "-json", name]).current_dir(repo::root().join("tests/interop/gateway-conformance"));
-    let found: Value = serde_json::from_str(&repo::output(&mut go)?)?;
-    found["Dir"].as_str().map(PathBuf::from).with_context(|| format!("Go cannot get {name}: {found}"))
+    peers::files_of("gateway-conformance", name)
 }

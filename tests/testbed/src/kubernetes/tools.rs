@@ -31,3 +31,8 @@ pub fn gateway_api_definitions() -> Result<std::fs::ReadDir> {
     let files = std::fs::read_dir(target()?.join("kubernetes/gateway-api"));
     files.context("`cargo xtask test --peers` gets the definitions of Gateway API, with Go")
 }
+
+/// The folder with the CustomResourceDefinitions of Karpenter.
+pub(super) fn karpenter_definitions() -> Result<PathBuf> {
+    Ok(target()?.join("kubernetes/karpenter"))
+}

@@ -30,16 +30,21 @@ pub(super) fn outlives_its_nodes(stage: &mut Stage) -> Result<String> {
         a_job_saves_one(&stage.east)?;
         (64..67).try_for_each(|number| replace_first(stage, &mut machines, number))?;
 
-        stage.east.install(&json!({"store": {"nodeName": "east-1", "evictable": false, "backups": null}}))?;
-        wait_until("the store is back on east-1", 2 * SETTLE, || {
-            let list = kvstore(&stage.east, None, "member list")?;
-            ensure!(list.lines().count() == 1 && list.contains(", east-1, "), "{list}");
-            Ok(())
-        })?;
-        machines.iter_mut().try_for_each(|machine| remove(stage, machine))?;
-        stage.east.install(&json!({"store": {"nodeName": "", "nodeSelector": {CHOSEN: null}}}))?;
-        stage.east.wait_for_rollout("kube-system")
+        moves_back(stage, &mut machines)
     })
+}
+
+/// Brings the store to where it was at the beginning, and removes these machines.
+pub(super) fn moves_back(stage: &Stage, machines: &mut VecDeque<Node>) -> Result<()> {
+    stage.east.install(&json!({"store": {"nodeName": "east-1", "evictable": false, "backups": null}}))?;
+    wait_until("the store is back on east-1", 2 * SETTLE, || {
+        let list = kvstore(&stage.east, None, "member list")?;
+        ensure!(list.lines().count() == 1 && list.contains(", east-1, "), "{list}");
+        Ok(())
+    })?;
+    machines.iter_mut().try_for_each(|machine| remove(stage, machine))?;
+    stage.east.install(&json!({"store": {"nodeName": "", "nodeSelector": {CHOSEN: null}}}))?;
+    stage.east.wait_for_rollout("kube-system")
 }
 
 /// As a node pool does it: the machine is gone as soon as the drain has ended.
@@ -56,9 +61,9 @@ fn replace_first(stage: &mut Stage, machines: &mut VecDeque<Node>, number: u8) -
     has_voters(&stage.east, machines)
 }
 
-fn remove(stage: &Stage, machine: &mut Node) -> Result<()> {
+pub(super) fn remove(stage: &Stage, machine: &mut Node) -> Result<()> {
     lose(stage, machine)?;
-    stage.east.kubectl(&format!("delete node {}", machine.plan.name))?;
+    stage.east.kubectl(&format!("delete node {} --ignore-not-found", machine.plan.name))?;
     stage
         .east
         .kubectl(&format!("delete pods -A --force --field-selector=spec.nodeName={}", machine.plan.name))

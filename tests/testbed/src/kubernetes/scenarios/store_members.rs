@@ -53,9 +53,16 @@ pub(super) fn each_is_lost(stage: &mut Stage) -> Result<String> {
 }
 
 pub(super) fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
+    let (name, labels) = (format!("east-{number}"), json!({CONTROL_PLANE: "", CHOSEN: ""}));
+    stage.east.apply(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}}))?;
+    start_machine(stage, name, number)
+}
+
+/// Starts a machine for a Node that exists.
+pub(super) fn start_machine(stage: &mut Stage, name: String, number: u8) -> Result<Node> {
     let first = &stage.east.nodes[0].plan;
     let plan = NodePlan {
-        name: format!("east-{number}"),
+        name,
         netns: format!("{}{number}", first.netns),
         uplink: format!("{}{number}", first.uplink),
         ipv4: Ipv4Addr::from_bits(stage.east.plan.store_ip.to_bits() + u32::from(number)),
@@ -63,8 +70,6 @@ pub(super) fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
         ..first.clone()
     };
     Network::attach(&stage.plan)?.add_node(&mut stage.ledger, &stage.east.plan, &plan)?;
-    let labels = json!({CONTROL_PLANE: "", CHOSEN: ""});
-    stage.east.apply(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": plan.name, "labels": labels}}))?;
     Node::start(plan, &stage.plan.dir, &stage.east.api, &mut stage.ledger)
 }
 
@@ -97,18 +102,20 @@ fn one_drain_at_a_time(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> 
 
 /// Waits until these machines have the only pods and members of the store, with the data that it had at the beginning.
 pub(super) fn has_voters(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> {
+    wait_until("each machine has a voter", 2 * SETTLE, || check_voters(east, machines))
+}
+
+pub(super) fn check_voters(east: &Cluster, machines: &VecDeque<Node>) -> Result<()> {
     let count = machines.len();
-    wait_until("each machine has a voter", 2 * SETTLE, || {
-        for machine in machines {
-            let list = kvstore(east, Some(machine), "member list")?;
-            let votes = |it: &Node| list.lines().any(|line| line.contains(&it.plan.name) && line.ends_with("false"));
-            ensure!(list.lines().count() == count && machines.iter().all(votes), "{list}");
-            ensure!(kvstore(east, Some(machine), "get before")?.contains("kept"), "the data is lost");
-        }
-        let pods = east.kubectl("-n kube-system get pods -l k8s-app=causeway-store --no-headers")?;
-        ensure!(pods.lines().count() == count && pods.matches("2/2").count() == count, "{pods}");
-        Ok(())
-    })
+    let pods = east.kubectl("-n kube-system get pods -l k8s-app=causeway-store --no-headers")?;
+    ensure!(pods.lines().count() == count && pods.matches("2/2").count() == count, "{pods}");
+    for machine in machines {
+        let list = kvstore(east, Some(machine), "member list")?;
+        let votes = |it: &Node| list.lines().any(|line| line.contains(&it.plan.name) && line.ends_with("false"));
+        ensure!(list.lines().count() == count && machines.iter().all(votes), "{list}");
+        ensure!(kvstore(east, Some(machine), "get before")?.contains("kept"), "the data is lost");
+    }
+    Ok(())
 }
 
 pub(super) fn kvstore(east: &Cluster, machine: Option<&Node>, command: &str) -> Result<String> {
