@@ -130,8 +130,15 @@ pub(crate) async fn run(args: Args) -> Result<ExitCode> {
     Ok(ExitCode::SUCCESS)
 }
 
-/// On a first host with another address, a flag of the store is not the cure: certificates and clients have it, too.
+/// Adds what to do on a server.
 fn explain(error: StartError, data_dir: &Path) -> anyhow::Error {
+    if matches!(error, StartError::Replaced { .. }) {
+        return anyhow::anyhow!(
+            "{error}. Put the later data back, which a disk may have been mounted over, or run `causeway join ADDRESS TOKEN --server` \
+             with another server. To go on from this data and lose the later writes, run `causeway recover --force`"
+        );
+    }
+    // With another address, a flag of the store is not the cure: certificates and clients have it, too.
     let layout = bootstrap::Layout::default();
     let is_ours = matches!(error, StartError::Listen(_)) && data_dir == layout.store_data;
     is_ours.then(|| bootstrap::check_store_address(&layout).err()).flatten().unwrap_or_else(|| error.into())
@@ -154,8 +161,10 @@ fn config(args: Args) -> Result<Config> {
     let backups = args.backup_dir.map(|path| Backups { dir: BackupDir { path, keep }, every });
     let tls = args.tls.source(&args.listen_client_urls)?;
     let listen_metrics_urls = [args.listen_metrics_urls, args.listen_client_http_urls].concat();
+    let data_dir = args.data_dir.unwrap_or_else(|| PathBuf::from(format!("{}.store", args.name)));
     Ok(Config {
-        data_dir: args.data_dir.unwrap_or_else(|| PathBuf::from(format!("{}.store", args.name))),
+        replaced_stores: bootstrap::replaced_stores(&bootstrap::Layout::default(), &data_dir)?,
+        data_dir,
         auto_compaction: history::compaction(&args.auto_compaction_mode, args.auto_compaction_retention.as_deref())?,
         backups,
         name: args.name,

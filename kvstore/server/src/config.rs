@@ -106,6 +106,8 @@ pub struct Config {
     /// Size of one WAL segment. After a few segments the state is written to a checkpoint and old segments are removed.
     /// Small values are for tests.
     pub wal_segment_bytes: u64,
+    /// IDs of stores that another one has replaced. Their data does not start.
+    pub replaced_stores: Vec<u64>,
     /// Kind of authentication tokens: `simple`, or `jwt,sign-method=...,priv-key=...`.
     pub auth_token: String,
     /// A simple token expires when it was not used for this long.
@@ -140,6 +142,7 @@ impl Default for Config {
             backups: None,
             unsafe_no_fsync: false,
             wal_segment_bytes: WalOptions::default().segment_bytes,
+            replaced_stores: Vec::new(),
             auth_token: "simple".to_owned(),
             auth_token_ttl: Duration::from_secs(300),
             bcrypt_cost: crate::passwords::DEFAULT_COST,

@@ -60,6 +60,8 @@ pub enum StartError {
         data_dir.display()
     )]
     Alone { data_dir: PathBuf },
+    #[error("{} holds the store {found:x}, which another one has replaced on this server", data_dir.display())]
+    Replaced { data_dir: PathBuf, found: u64 },
     #[error("the certificates for other members cannot be used")]
     PeerTls(#[source] TlsError),
     #[error("the certificate for connections to other members cannot be used")]
@@ -142,6 +144,9 @@ impl Server {
             forced::note_done(&config.data_dir).map_err(|error| RecoverError::Disk(Box::new(error)))?;
         }
         let state = recovered.core.state();
+        if config.replaced_stores.contains(&state.cluster) {
+            return Err(StartError::Replaced { data_dir: config.data_dir, found: state.cluster });
+        }
         let identity = Identity { cluster_id: state.cluster, member_id: state.member };
         if !state.members.has_list() {
             // etcd's way to restore, the same snapshot on every machine, would make a cluster of each.

@@ -46,10 +46,10 @@ pub use own_etcd::EtcdOptions;
 pub use server::{Args as ServerArgs, AskAgent, run as serve};
 pub use servers::{
     Answering, DataState, FormerData, KnownServer, MemberCount, Promotion, ServerKit, WithoutMember, admit_servers,
-    ask_hosts, ask_members, become_server, count_members, known_peer_urls, known_servers, lost_key,
+    ask_hosts, ask_members, become_server, choose_store, count_members, known_peer_urls, known_servers, lost_key,
     may_have_other_servers, member_name, note_former_hosts, original_server, promote_heirs, promote_learners, rejoin,
-    remove_own_member, renew_early_certificates, replace_lost_keys, save_snapshot_of, set_data_aside, store_ids,
-    use_own_store, without_own_member,
+    remove_own_member, renew_early_certificates, replace_lost_keys, replaced_stores, save_snapshot_of, set_data_aside,
+    store_ids, use_own_store, without_own_member,
 };
 pub use token::{InvalidToken, Token, current, renew};
 pub use units::{OTHER_HOSTS, Started, disable, enable, last_error, of_server, restart};

@@ -10,6 +10,7 @@
 mod former_hosts;
 mod own_keys;
 mod own_member;
+mod own_stores;
 mod promotion;
 mod recovery;
 mod renewal;
@@ -42,13 +43,14 @@ pub use own_keys::{lost_key, replace_lost_keys};
 pub(crate) use own_member::OwnMember;
 pub use own_member::member_name;
 use own_member::with_name;
+pub use own_stores::{choose_store, replaced_stores};
 pub(crate) use promotion::keep_promoting;
 pub use promotion::{Promotion, promote_learners};
-pub(crate) use recovery::note_move;
 pub use recovery::{
     Answering, DataState, FormerData, KnownServer, ask_hosts, ask_members, known_peer_urls, known_servers,
     original_server, rejoin, save_snapshot_of, set_data_aside, store_ids,
 };
+pub(crate) use recovery::{INITIAL_CLUSTER, note_move};
 pub(crate) use renewal::keep_renewing;
 pub use renewal::renew_early_certificates;
 pub(crate) use second_stores::keep_stopping_second_stores;

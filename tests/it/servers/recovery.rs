@@ -66,7 +66,10 @@ fn an_only_server_comes_back_on_another_machine() {
             only_server::a_host_that_is_away_stays_until_it_is_removed(hosts)
         })
         .destructive_step("identities", |hosts| identities::a_running_pod_shares_its_number_with_no_other_labels(hosts))
-        .destructive_step("damaged files", |hosts| only_server::a_recovery_goes_on_from_memory(hosts))
+        .destructive_step("former and damaged files", |hosts| {
+            only_server::a_replaced_store_starts_only_by_force(hosts)?;
+            only_server::a_recovery_goes_on_from_memory(hosts)
+        })
         .destructive_step("a moved copy", |hosts| copies::a_copy_that_moves_stops_its_original(hosts))
         .destructive_step("a copy from before servers", |hosts| {
             only_server::a_copy_from_before_there_were_servers_undoes_no_revocation(hosts)

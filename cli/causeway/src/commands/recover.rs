@@ -33,6 +33,8 @@ const UNIT: &str = "causeway-store";
 const EMPTY_REVISION: i64 = 3;
 /// Time in which members that can elect a leader have done so.
 const ELECTION: Duration = Duration::from_secs(4);
+const IS_REPLACED: &str = "this data is of a store that another one has replaced on this server. All that was written or applied \
+                           since would be lost, and policies would go back";
 
 /// Bring the store back on this server, after most servers are lost or from a snapshot
 ///
@@ -195,6 +197,8 @@ impl Recovery {
             Source::Nothing => objection(&survey, Some(kept)).or(own_data(own, &data).await),
         };
         let found = found.or_else(|| obstacle.clone()).or_else(|| stopped_by_unknown_store(layout, &data));
+        let is_replaced = bootstrap::replaced_stores(layout, &data)?.contains(&kept.cluster_id);
+        let found = found.or_else(|| is_replaced.then(|| IS_REPLACED.to_owned()));
         let LaterServers { members: later, to_call } = later_servers(layout, &cluster, &source, &data, members).await?;
         let found = found.or_else(|| later.iter().find(|member| member.has_leader).map(works_elsewhere));
         let is_ahead = |member: &&Answering| !matches!(source, Source::Snapshot(_)) && member.revision > kept.revision;
@@ -226,7 +230,11 @@ impl Recovery {
             peer_urls.extend(later.iter().filter_map(Answering::peer_url));
         }
         // An only server that goes on where it was replaces nothing, so its store keeps its ID.
-        if peer_urls.is_empty() && matches!(source, Source::OwnData) && !kvstore_server::is_retired(&data) {
+        if peer_urls.is_empty()
+            && matches!(source, Source::OwnData)
+            && !kvstore_server::is_retired(&data)
+            && !is_replaced
+        {
             cluster_ids.clear();
         }
         let former_members = FormerMembers::with(&data, peer_urls);
@@ -257,6 +265,12 @@ impl Recovery {
         rescue::check_none_is_left(running.as_ref(), &data)?;
         if running.is_none() && !kvstore_server::has_member(&data)? {
             return Ok(None);
+        }
+        let replaced = bootstrap::replaced_stores(layout, &data)?;
+        if running.is_none() && !replaced.is_empty() && replaced.contains(&stored_position(&data).await?.cluster_id) {
+            bail!(
+                "nothing is changed: {IS_REPLACED}. To accept that, run `causeway recover --force` with this --address"
+            );
         }
         let cluster = bootstrap::membership(layout)?.context("this host is in no cluster")?.own.name;
         let later = later_servers(layout, &cluster, &Source::OwnData, &data, &members).await?;
@@ -350,6 +364,8 @@ impl Recovery {
                 Source::Nothing => self.begin_empty(&identities),
             };
             let done = done.and_then(|()| self.former_members.write(&self.data).context("note the former members"));
+            let done = done
+                .and_then(|()| bootstrap::choose_store(&self.pki, &kvstore_server::inspect(&self.data)?.cluster_ids));
             let runs_by_hand = |error: &anyhow::Error| matches!(error.downcast_ref(), Some(RecoverError::Locked(_)));
             let may_start =
                 done.as_ref().is_err_and(|error| !runs_by_hand(error)) && !rescue::only_copy(&self.data).exists();

@@ -3,6 +3,8 @@
 //! The host's name does not tell: a member that is recovered on another machine keeps its name, and a new machine may have the name of
 //! the one that it replaces.
 
+use std::path::PathBuf;
+
 use anyhow::{Context, Result};
 use etcd_client::Member;
 use model::NodeName;
@@ -14,6 +16,7 @@ use crate::{Layout, files};
 pub(crate) struct OwnMember {
     /// A store has none until it admits servers.
     pub(crate) name: Option<NodeName>,
+    pub(super) data_dir: Option<PathBuf>,
     urls: Vec<String>,
 }
 
@@ -28,6 +31,7 @@ impl OwnMember {
         #[serde(rename_all = "kebab-case", default)]
         struct Options {
             name: String,
+            data_dir: Option<PathBuf>,
             advertise_client_urls: String,
             initial_advertise_peer_urls: String,
         }
@@ -35,6 +39,7 @@ impl OwnMember {
         let urls = [options.advertise_client_urls, options.initial_advertise_peer_urls];
         Ok(Self {
             name: options.name.parse().ok().filter(|_| options.name != "default"),
+            data_dir: options.data_dir,
             urls: urls.iter().flat_map(|list| list.split(',')).map(|url| url.trim().to_owned()).collect(),
         })
     }

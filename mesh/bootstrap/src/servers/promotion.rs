@@ -28,7 +28,7 @@ pub(crate) async fn keep_promoting(pki: PathBuf, root: EtcdConfig, mut store: Cl
     let reach = |learner: &Member| EtcdConfig { endpoints: learner.client_urls().to_vec(), ..root.clone() };
     loop {
         let promoting = async {
-            if let Err(error) = note_store(&pki, &mut store).await {
+            if let Err(error) = note_store(&pki, &root, &mut store).await {
                 tracing::debug!(error = format!("{error:#}"), "the store is not noted");
             }
             if !admits_servers(&pki) {

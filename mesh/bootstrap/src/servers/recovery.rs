@@ -12,6 +12,7 @@ use model::NodeName;
 use tokio::task::JoinSet;
 use tokio::time::timeout;
 
+use super::own_stores::{choose_store, note_own_store, read_ids, write_ids};
 use super::{
     ASKING, KEYS, OwnMember, SECRET, STORE_TIMEOUT, ServerKit, add_learner, admits_servers, has_peer_port,
     issue_member, may_have_other_servers, own_addresses, peer_url, root_config, with_name,
@@ -34,7 +35,7 @@ const ALL_PEERS: &str = "causeway-servers/v1/peers";
 const MAX_REMOVED_PEERS: usize = 16;
 /// Each takes a file descriptor.
 const ASKED_AT_ONCE: usize = 500;
-const INITIAL_CLUSTER: &str = "initial-cluster:";
+pub(crate) const INITIAL_CLUSTER: &str = "initial-cluster:";
 
 /// A member that answers.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -262,8 +263,7 @@ fn known_hosts(layout: &Layout) -> Result<BTreeSet<String>> {
 ///
 /// When the file cannot be read.
 pub fn store_ids(pki: &Path) -> Result<Vec<u64>> {
-    let text = files::read(&pki.join(STORE_IDS))?.unwrap_or_default();
-    Ok(text.lines().filter_map(|line| u64::from_str_radix(line.trim(), 16).ok()).collect())
+    read_ids(&pki.join(STORE_IDS))
 }
 
 /// The peer URLs of the members, a line each.
@@ -300,7 +300,7 @@ fn note_removed(pki: &Path, before: &str, after: &str) -> Result<()> {
 }
 
 /// Notes the store's ID and its members.
-pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> Result<()> {
+pub(super) async fn note_store(pki: &Path, root: &EtcdConfig, store: &mut etcd_client::Client) -> Result<()> {
     let list = store.member_list().await?;
     let peers: String = list.members().iter().flat_map(Member::peer_urls).map(|url| format!("{url}\n")).collect();
     let before = noted_peers(pki)?;
@@ -315,11 +315,11 @@ pub(super) async fn note_store(pki: &Path, store: &mut etcd_client::Client) -> R
     }
     let id = list.header().context("the answer has no header")?.cluster_id();
     let known = store_ids(pki)?;
-    if known.contains(&id) {
-        return Ok(());
+    if !known.contains(&id) {
+        write_ids(&pki.join(STORE_IDS), &[&known[..], &[id]].concat())?;
     }
-    let text: String = known.into_iter().chain([id]).map(|id| format!("{id:x}\n")).collect();
-    files::write(&pki.join(STORE_IDS), &text, files::PUBLIC)
+    let own_member = async || Ok(kvstore::member_client(&only_at(root, "localhost")).await?);
+    timeout(ASKING, note_own_store(pki, id, own_member)).await.context("this server's member does not answer")?
 }
 
 /// Moves all of a member that does not run into a new folder within its data directory, and returns that.
@@ -373,7 +373,7 @@ pub async fn rejoin(
         let store_id = store_id.or(running.as_ref().map(|own| own.cluster_id));
         let silent = "nothing is changed: this server's member runs but does not answer. Run `systemctl stop causeway-store` first";
         if Some(store_id.context(silent)?) == cluster_id && running.is_none_or(|own| own.data == DataState::Sound) {
-            return Ok(false);
+            return choose_store(&layout.pki(), cluster_id.as_slice()).map(|()| false);
         }
     }
     if let Some(original) = original_server(layout).await? {
@@ -419,6 +419,7 @@ pub async fn rejoin(
     }
     tokio::task::block_in_place(|| crate::disable("causeway-store"))?;
     set_data_aside(data)?;
+    choose_store(&layout.pki(), cluster_id.as_slice())?;
     // The members have another authority if their store was restored with a copy from before there was one.
     kit.write(layout, KEYS)?;
     if !layout.pki().join(SECRET).exists() {

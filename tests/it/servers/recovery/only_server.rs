@@ -15,6 +15,22 @@ metadata: {name: other}
 spec: {endpointSelector: {matchLabels: {app: other}}, ingress: [{}]}
 ";
 
+/// Regression: a disk that had been missing at one boot brought the former store back, with its policies, and all was OK.
+pub(super) fn a_replaced_store_starts_only_by_force(hosts: &Hosts) -> Result<()> {
+    const SERVE: &str = "timeout 20 causeway kvstore serve --config-file /etc/causeway/store.yaml";
+    let a1 = hosts.host("a1")?;
+    a1.run(
+        "causeway kvstore set --key k --value former; systemctl stop causeway-store
+         mount -t tmpfs -o mode=700 missing /var/lib/causeway-store; systemctl start causeway-store",
+    )?;
+    says(a1, "cat /etc/causeway/pki/own-stores", |ids| ids.lines().count() == 2)?;
+    a1.run("systemctl stop causeway-store; umount /var/lib/causeway-store")?;
+    refuses(a1, SERVE, "which another one has replaced on this server")?;
+    refuses(a1, "causeway recover", "policies would go back")?;
+    a1.run("causeway recover --force")?;
+    has_value(a1, "former")
+}
+
 /// Regression: all was OK without backups, and the next start of the store never ended.
 pub(super) fn a_backup_directory_that_hangs_shows_and_holds_nothing_up(hosts: &Hosts) -> Result<()> {
     let a1 = hosts.host("a1")?;
