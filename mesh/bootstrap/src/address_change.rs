@@ -16,7 +16,7 @@ use model::NodeName;
 use netlink::Netlink;
 
 use crate::first_host::{Writer, host_of, store_certificate};
-use crate::servers::{OwnMember, authority, issue_member, note_move};
+use crate::servers::{INITIAL_CLUSTER, OwnMember, authority, issue_member, note_move};
 use crate::{Address, Layout, files};
 
 /// How long the store has to answer at an address.
@@ -80,9 +80,25 @@ pub(crate) fn move_store(
     for path in [layout.cluster(), layout.process("agent")] {
         replace(&path, &format!("ipv4-node: {old}\n"), &format!("ipv4-node: {new}\n"))?;
     }
+    for path in [layout.store_admin(), layout.store_client()] {
+        replace(&path, &format!("//{old}:"), &format!("//{new}:"))?;
+    }
     // The store's own file is last, so that a run that was cut short can be repeated.
-    let paths = [layout.store_admin(), layout.store_client(), layout.store()];
-    paths.iter().try_for_each(|path| replace(path, &format!("//{old}:"), &format!("//{new}:")))
+    let options = files::read(&layout.store())?.unwrap_or_default();
+    files::write_options(&layout.store(), &moved_options(&options, Move { old, new }))
+}
+
+/// The new address may be that of a member that the store had when this one joined. No store starts with one URL for both.
+fn moved_options(options: &str, Move { old, new }: Move) -> String {
+    let (old, new) = (format!("//{old}:"), format!("//{new}:"));
+    let without_predecessor = |line: &str| match line.strip_prefix(INITIAL_CLUSTER) {
+        Some(list) if list.contains(&new) => {
+            let members = list.trim().trim_matches(['"', '\'']).split(',').filter(|member| !member.contains(&new));
+            format!("{INITIAL_CLUSTER} \"{}\"\n", Vec::from_iter(members).join(","))
+        }
+        _ => line.to_owned(),
+    };
+    options.split_inclusive('\n').map(without_predecessor).collect::<String>().replace(&old, &new)
 }
 
 /// What a host that has joined would give up for another store.

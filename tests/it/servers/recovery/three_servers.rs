@@ -214,5 +214,13 @@ pub(super) fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
         says(host, "cat /var/lib/causeway-store/retired", |reason| reason.contains("replaced by a recovery"))?;
     }
     a4.run("$(cat /mnt/join)")?;
-    says(a4, &format!("{} || true", add_pod("moved")), |added| added.contains("10.3.1."))
+    says(a4, &format!("{} || true", add_pod("moved")), |added| added.contains("10.3.1."))?;
+    // Regression: at the address of a former member, its options named two members with one URL, and it never started again.
+    hosts.host("a1")?.lose()?;
+    a2.run(
+        "grep ^initial-cluster: /etc/causeway/store.yaml | grep //192.168.50.31:
+         ip address del 192.168.50.42/24 dev eth0; ip address add 192.168.50.31/24 dev eth0; ip route replace default via 192.168.50.1
+         causeway recover --address 192.168.50.31",
+    )?;
+    has_value(a2, "saved")
 }
