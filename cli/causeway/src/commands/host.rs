@@ -25,6 +25,8 @@ const LOOK: Duration = Duration::from_millis(250);
 
 /// If the agent takes longer, the command prints what is missing.
 const QUIET: Duration = Duration::from_secs(10);
+/// The least time between two lines about what the agent lacks.
+const BETWEEN_LINES: Duration = Duration::from_secs(10);
 
 /// A refusal that lasts this long ends the wait: only the user can change it.
 const REFUSED: Duration = Duration::from_secs(3);
@@ -68,7 +70,7 @@ impl Host {
     /// Waits until the agent is healthy. Its unit was started after `since`.
     pub(crate) async fn wait_ready(&self, since: SystemTime) -> Result<()> {
         let began = Instant::now();
-        let (mut said, mut refused) = (String::new(), None);
+        let (mut said, mut said_at, mut refused) = (String::new(), None::<Instant>, None);
         loop {
             let Err(lack) = self.look().await else {
                 eprintln!("the agent is ready");
@@ -93,9 +95,10 @@ impl Host {
                     self.wait.as_secs()
                 );
             }
-            if is_told && said != lacks {
+            // An outage of the store has other words each time.
+            if is_told && said != lacks && said_at.is_none_or(|at| at.elapsed() > BETWEEN_LINES) {
                 eprintln!("waiting for the agent: {lacks}");
-                said = lacks;
+                (said, said_at) = (lacks, Some(Instant::now()));
             }
             tokio::time::sleep(if is_told { LOOK * 4 } else { LOOK }).await;
         }
