@@ -38,7 +38,8 @@ impl Platform {
                  lost for good; nodes must reach the store's port"
             ),
             (Layer::Tcp | Layer::Store, Self::Host) => {
-                self.restart("causeway-store", "causeway-store", "this cluster") + "; nodes must reach its port"
+                self.restart("causeway-store", "causeway-store", "this cluster")
+                    + "; nodes must reach its port. If it does not start, `journalctl -u causeway-store` says why"
             }
             (_, Self::Host) => {
                 "${EDITOR:-vi} /etc/causeway/store-client.yaml    # `causeway troubleshoot kvstore` shows each step"
