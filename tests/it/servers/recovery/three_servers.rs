@@ -44,8 +44,9 @@ pub(super) fn a_closed_port_between_followers_is_not_ok(hosts: &Hosts) -> Result
     // Regression: a member that got heartbeats and no entries, as behind too small an MTU, was in sync until it lacked 5,000.
     a3.run("iptables -I INPUT -p tcp --dport 2380 -m length --length 1000:65535 -j DROP")?;
     let value = "x".repeat(3_000);
-    let brief =
-        a1.run(&format!("causeway kvstore set --key large --value {value}; causeway status --brief || true"))?;
+    // Only at the leader: through a3 this write would never be answered.
+    let put = "cd /etc/causeway/pki; etcdctl --endpoints=https://127.0.0.1:2379 --cacert=ca.crt --cert=root.crt --key=root.key put";
+    let brief = a1.run(&format!("{put} large {value}; causeway status --brief || true"))?;
     ensure!(brief.contains("degraded: store members: a3"), "{brief}");
     a3.run("iptables -D INPUT 1; causeway status --brief --wait").map(drop)
 }
