@@ -28,7 +28,8 @@ use crate::database::{Readers, Tables};
 use crate::underlay_change::Underlay;
 use crate::{
     Args, alarms, controllers, disk_space, dns_proxy, kubernetes, local_addresses, node_events, node_health,
-    nodes_behind, option_conflicts, preflight, propagation, readiness, refused_policies, snapshots, store,
+    nodes_behind, option_conflicts, preflight, propagation, readiness, refused_policies, shared_ranges, snapshots,
+    store,
 };
 
 /// What every step of the assembly works with.
@@ -197,6 +198,8 @@ fn raise_alarms(base: Base<'_>, datapath_status: watch::Receiver<datapath::Statu
         alarms: tables.alarms.write.clone(),
     };
     tasks.spawn("nodes-behind", nodes_behind::run(behind));
+    let shared = shared_ranges::run(own.cluster.clone(), tables.nodes.read.clone(), tables.alarms.write.clone());
+    tasks.spawn("shared-ranges", shared);
     let conflicts = option_conflicts::Inputs {
         own: own.clone(),
         nodes: tables.nodes.read.clone(),

@@ -50,6 +50,7 @@ mod registration;
 mod remembered_defaults;
 mod restore;
 mod service_dns;
+mod shared_ranges;
 pub mod simulated_nodes;
 mod snapshots;
 mod spare_addresses;
