@@ -11,16 +11,26 @@ use wire::own::{self, Reservation};
 /// What must not come back from this snapshot. Its identities are reserved, beside the `later` ones; they stay if the cluster's name is
 /// not known.
 pub(super) fn stale_state(file: &Path, cluster: Option<&ClusterName>, later: Reservation) -> Result<Changes> {
-    let mut changes = live_state(cluster);
-    if let Some(cluster) = cluster {
-        let prefixes = identity_prefixes(cluster);
-        let mut numbers = later;
-        numbers.extend(numbers_in(cluster, &snapshot::keys(file, &prefixes)?));
+    let Some(cluster) = cluster else { return Ok(live_state(None)) };
+    let mut numbers = later;
+    numbers.extend(numbers_in(cluster, &snapshot::keys(file, &identity_prefixes(cluster))?));
+    Ok(stale_state_of_member(cluster, &numbers))
+}
+
+/// The same for a member that goes on alone, and has these identities. It may have been behind the others for any time.
+pub(super) fn stale_state_of_member(cluster: &ClusterName, numbers: &Reservation) -> Changes {
+    Changes {
         // A number may have been collected since, and given to other labels. The nodes that use one write its key again.
-        changes.deleted_prefixes.extend(prefixes);
-        changes.added.push(reserve(cluster, &numbers));
+        deleted_prefixes: identity_prefixes(cluster).into(),
+        added: vec![reserve(cluster, numbers)],
+        ..live_state(Some(cluster))
     }
-    Ok(changes)
+}
+
+/// The cluster whose nodes a stopped member has.
+pub(super) fn stored_cluster(data: &Path) -> Option<ClusterName> {
+    let keys = snapshot::keys_of_stopped(data, &[own::ROOT.to_owned()]).ok()?;
+    keys.by_name.keys().find_map(|key| own::cluster_of_node_key(key))
 }
 
 /// The identities that a stopped member has or reserves. Data that cannot be read has none.

@@ -25,7 +25,7 @@ use self::objections::{Position, has_later_writes, losses, may_change_soon, obje
 use self::ranges::reserve_ranges;
 pub(super) use self::rescue::{outdate_rescue, rescue_files};
 use self::survey::Survey;
-use super::cluster_snapshot::{check_origin, reserve, stale_state, stored_identities};
+use super::cluster_snapshot::{check_origin, reserve, stale_state, stale_state_of_member, stored_identities};
 use super::host::{self, Host};
 
 const UNIT: &str = "causeway-store";
@@ -377,9 +377,10 @@ impl Recovery {
         })
     }
 
-    /// The lost members may have given out identities that this one lacks.
     fn go_on_alone(&self, identities: &Reservation) -> Result<()> {
-        let changes = Changes { added: vec![reserve(&self.cluster, identities)], ..Changes::default() };
+        let mut changes = stale_state_of_member(&self.cluster, identities);
+        let ranges = snapshot::keys_of_stopped(&self.data, &[wire::own::ipam_nodes_prefix(&self.cluster)])?;
+        reserve_ranges(&self.cluster, ranges, &mut changes);
         Ok(kvstore_server::force_new_cluster(&self.data, &self.cluster_ids, &changes)?)
     }
 

@@ -209,6 +209,9 @@ pub(super) fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
     refuses(a2, "causeway up --address 192.168.50.42", "causeway recover --address 192.168.50.42")?;
     a2.run("causeway recover --address 192.168.50.42 >/mnt/join")?;
     has_value(a2, "saved")?;
+    // Regression: a member that had been down brought back a host that had left, with a range that another one had got since.
+    let keys = a2.run("causeway kvstore get --recursive cilium/state/nodes/; causeway kvstore get --recursive causeway/v1/alpha/ipam/")?;
+    ensure!(!keys.contains("/a1 ") && keys.contains("restored.invalid") && keys.contains("/a2 "), "{keys}");
     // Regression: they called the old address, and went on as a second store.
     for host in [hosts.host("a1")?, hosts.host("a3")?] {
         host.run("ip link set eth0 up; systemctl start causeway-store || true")?;

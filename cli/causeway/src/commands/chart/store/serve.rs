@@ -20,6 +20,7 @@ use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
 use super::standing::{Data, Standing};
 use super::{disk, own_address, restore};
 use crate::commands::chart::Object;
+use crate::commands::cluster_snapshot::{stale_state_of_member, stored_cluster, stored_identities};
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_secs(1);
@@ -281,7 +282,10 @@ fn go_on_alone(data: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
         Err(RecoverError::NothingToKeep) => Ok(false),
         Ok(stored) if stored.is_removed => Ok(false),
         stored => {
-            stored.and_then(|_| kvstore_server::force_new_cluster(data, replaced, &Changes::default())).map(|()| true)
+            stored?;
+            let stale = |cluster| stale_state_of_member(&cluster, &stored_identities(data, &cluster));
+            let changes = stored_cluster(data).map(stale).unwrap_or_default();
+            kvstore_server::force_new_cluster(data, replaced, &changes).map(|()| true)
         }
     }
 }
