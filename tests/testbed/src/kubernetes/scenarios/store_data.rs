@@ -36,7 +36,7 @@ pub(super) fn outlives_its_nodes(stage: &mut Stage) -> Result<String> {
 
 /// Brings the store to where it was at the beginning, and removes these machines.
 pub(super) fn moves_back(stage: &Stage, machines: &mut VecDeque<Node>) -> Result<()> {
-    stage.east.install(&json!({"store": {"nodeName": "east-1", "evictable": false, "backups": null}}))?;
+    stage.east.install(&json!({"store": {"nodeName": "east-1", "evictable": false}}))?;
     wait_until("the store is back on east-1", 2 * SETTLE, || {
         let list = kvstore(&stage.east, None, "member list")?;
         ensure!(list.lines().count() == 1 && list.contains(", east-1, "), "{list}");
@@ -109,5 +109,6 @@ fn a_job_saves_one(east: &Cluster) -> Result<()> {
     east.kubectl("-n kube-system wait job/backup --for=condition=Complete --timeout=60s")?;
     let said = east.kubectl("-n kube-system logs job/backup")?;
     ensure!(said.contains("saved /var/backups/causeway/snapshot-"), "{said}");
-    east.kubectl("-n kube-system delete job backup").map(drop)
+    east.kubectl("-n kube-system delete job backup")?;
+    east.install(&json!({"store": {"backups": null}}))
 }
