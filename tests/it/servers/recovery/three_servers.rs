@@ -224,7 +224,7 @@ pub(super) fn the_survivor_moves(hosts: &Hosts) -> Result<()> {
     a2.run(
         "grep ^initial-cluster: /etc/causeway/store.yaml | grep //192.168.50.31:
          ip address del 192.168.50.42/24 dev eth0; ip address add 192.168.50.31/24 dev eth0; ip route replace default via 192.168.50.1
-         echo 'take-over: true' >>/etc/causeway/agent.yaml; causeway recover --address 192.168.50.31",
+         causeway recover --address 192.168.50.31",
     )?;
     has_value(a2, "saved")
 }
