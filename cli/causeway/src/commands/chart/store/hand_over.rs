@@ -5,8 +5,8 @@
 
 use std::time::Duration;
 
-use anyhow::{Context, Result};
-use k8s::Connection;
+use anyhow::Result;
+use k8s::{Connection, RequestError};
 use serde_json::Value;
 
 use super::node::{self, Node, Selector};
@@ -16,6 +16,8 @@ use crate::commands::chart::Object;
 
 /// The pod's successor gets a node only when this pod is gone. By then the placer must have seen whether the node is cordoned.
 const AT_LEAST: Duration = Duration::from_secs(2);
+/// How long the API server may be away. It has begun a drain a moment before, so after that this is taken for none.
+const FOR_NODE: Duration = Duration::from_secs(20);
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_millis(500);
 /// How long the placer may take to name a successor for a cordoned node. The same drain may have evicted it. A machine that is
@@ -43,25 +45,38 @@ enum Duty {
 
 impl HandOver {
     pub(crate) async fn run(self) -> Result<()> {
-        // Without an API server there is no drain.
-        let (is_leaving, ()) = tokio::join!(tokio::time::timeout(AT_LEAST, self.leaving()), runtime::sleep(AT_LEAST));
-        let Ok(Ok(Some((connection, object)))) = is_leaving else { return Ok(()) };
-        let (began, may_return) = (runtime::now(), !node::is_being_removed(&object));
+        let connection = Connection::open(&self.record.api_server).await?;
+        let (object, ()) =
+            tokio::join!(tokio::time::timeout(FOR_NODE, self.node(&connection)), runtime::sleep(AT_LEAST));
+        let Ok(Some(object)) = object else { return Ok(()) };
+        if Node::of(&object, &self.selector, true).is_leaving {
+            let Object { namespace, name, .. } = &self.record;
+            let members = async || Ok(Record::read(&connection, namespace, name).await?.members);
+            stay(&self.node_name, !node::is_being_removed(&object), members).await;
+        }
+        Ok(())
+    }
+
+    /// `None` if the Node is gone, or an uninstall has taken the right to read it.
+    async fn node(&self, connection: &Connection) -> Option<Value> {
         loop {
-            let record = Record::read(&connection, &self.record.namespace, &self.record.name).await?;
-            match duty(&record.members, &self.node_name) {
-                Duty::None => return Ok(()),
-                Duty::WaitForSuccessor if may_return && runtime::now() - began > FOR_SUCCESSOR => return Ok(()),
-                _ => runtime::sleep(EVERY).await,
+            match connection.get(&format!("/api/v1/nodes/{}", self.node_name)).await {
+                Err(RequestError::Unreachable(_) | RequestError::Timeout) => runtime::sleep(EVERY).await,
+                answer => return answer.ok().flatten(),
             }
         }
     }
+}
 
-    /// A connection and the Node, if this is leaving.
-    async fn leaving(&self) -> Result<Option<(Connection, Value)>> {
-        let connection = Connection::open(&self.record.api_server).await?;
-        let object = connection.get(&format!("/api/v1/nodes/{}", self.node_name)).await?.context("the Node is gone")?;
-        Ok(Node::of(&object, &self.selector, true).is_leaving.then_some((connection, object)))
+/// Only the record releases a member: one that cannot be read says nothing, and the kubelet ends the wait in any case.
+async fn stay(node: &str, may_return: bool, mut members: impl AsyncFnMut() -> Result<Members>) {
+    let began = runtime::now();
+    loop {
+        match members().await.map(|members| duty(&members, node)) {
+            Ok(Duty::None) => return,
+            Ok(Duty::WaitForSuccessor) if may_return && runtime::now() - began > FOR_SUCCESSOR => return,
+            _ => runtime::sleep(EVERY).await,
+        }
     }
 }
 
@@ -79,6 +94,20 @@ fn duty(members: &Members, node: &str) -> Duty {
 mod tests {
     use super::super::record::{Member, Role};
     use super::*;
+
+    /// Regression: two seconds without the API server ended the only member before its successor had the data.
+    #[tokio::test(start_paused = true)]
+    async fn a_member_stays_through_an_outage_and_until_a_machine_has_started() {
+        let began = runtime::now();
+        let only = Members::from([("a".to_owned(), Member { role: Some(Role::Voter), ..Member::default() })]);
+        let members = async || match (runtime::now() - began).as_secs() {
+            10..12 => anyhow::bail!("connection refused"),
+            0..300 => Ok(only.clone()),
+            _ => Ok(Members::new()),
+        };
+        stay("a", false, members).await;
+        assert_eq!((runtime::now() - began).as_secs(), 300);
+    }
 
     #[test]
     fn only_a_member_that_the_majority_needs_stays() {
