@@ -20,7 +20,7 @@ use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
 use super::standing::{Data, Standing};
 use super::{disk, own_address, restore};
 use crate::commands::chart::Object;
-use crate::commands::cluster_snapshot::{stale_state_of_member, stored_cluster, stored_identities};
+use crate::commands::cluster_snapshot::{reserve, stale_state_of_member, stored_cluster, stored_identities};
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_secs(1);
@@ -211,7 +211,13 @@ impl Serve {
             // Members that do not hear of the restore from the API server then stop when they call this one.
             let mut replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
             replaced.extend(&own.replaces);
-            kvstore_server::force_new_cluster(&staged, &replaced, &Changes::default())
+            // Pods that run have the identities of the replaced data.
+            let reservation = stored_cluster(&aside).map(|cluster| {
+                let numbers = [&staged, &aside].into_iter().flat_map(|dir| stored_identities(dir, &cluster));
+                reserve(&cluster, &numbers.collect())
+            });
+            let changes = Changes { added: reservation.into_iter().collect(), ..Changes::default() };
+            kvstore_server::force_new_cluster(&staged, &replaced, &changes)
                 .context("name the store that the snapshot replaces")?;
             fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
         }
