@@ -142,6 +142,9 @@ spec:
             - --only-harmless-taints
             - --schedule
             {{- end }}
+            {{- range .Values.store.users.revokedNodes }}
+            - {{ print "--revoked-node=" . | quote }}
+            {{- end }}
             {{- if .Values.store.useWorkers }}
             - --use-workers
             {{- end }}

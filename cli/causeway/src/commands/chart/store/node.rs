@@ -33,6 +33,10 @@ pub(super) struct Node {
     pub(super) lacks_pod: bool,
     pub(super) has_learner: bool,
     pub(super) zone: Option<String>,
+    /// Its machine ends for good.
+    pub(super) is_being_removed: bool,
+    /// It has a taint for which its kubelet refuses the store's pod.
+    pub(super) refuses_pod: bool,
 }
 
 /// Which Nodes may have a member
@@ -44,6 +48,9 @@ pub(super) struct Selector {
     /// The only Node that may get a member
     #[arg(long, value_name = "NAME")]
     pub(super) only_node: Option<String>,
+    /// A Node that must not have the store's keys; may be given several times
+    #[arg(long, value_name = "NAME")]
+    pub(super) revoked_node: Vec<String>,
     /// Give workers a member when the control plane has too few Nodes
     #[arg(long)]
     pub(super) use_workers: bool,
@@ -67,6 +74,8 @@ impl Node {
         lacks_pod: false,
         has_learner: false,
         zone: None,
+        is_being_removed: true,
+        refuses_pod: false,
     };
 
     pub(super) fn of(object: &Value, selector: &Selector, has_pod: bool) -> Self {
@@ -76,15 +85,17 @@ impl Node {
         // Without a pod network no Node is ready, so only silence counts.
         let mut conditions = object["status"]["conditions"].as_array().into_iter().flatten();
         let taints = object["spec"]["taints"].as_array().into_iter().flatten();
-        let taints = taints.filter(|taint| taint["effect"] != "PreferNoSchedule");
-        let taints: Vec<&str> = taints.filter_map(|taint| taint["key"].as_str()).collect();
-        let is_tainted = taints.iter().any(|key| selector.harmless_taint.iter().all(|harmless| harmless != key));
+        let is_harmless = |taint: &Value| selector.harmless_taint.iter().any(|key| taint["key"] == **key);
+        let taints: Vec<_> =
+            taints.filter(|taint| taint["effect"] != "PreferNoSchedule" && !is_harmless(taint)).collect();
+        let is_tainted = !taints.is_empty();
+        let is_revoked = selector.revoked_node.iter().any(|name| metadata["name"] == **name);
         let is_down = conditions.any(|condition| condition["type"] == "Ready" && condition["status"] == "Unknown");
         // Clouds and repair tools taint a node that is down, and it may still return.
         let is_kept_for_others = is_tainted && selector.only_harmless_taints && !is_down;
         let takes_no_pod = object["spec"]["unschedulable"] == true || is_kept_for_others;
         Self {
-            is_excluded: is_other || !selector.node_label.iter().all(has),
+            is_excluded: is_other || is_revoked || !selector.node_label.iter().all(has),
             is_down,
             is_leaving: is_being_removed(object) || takes_no_pod,
             is_worker: labels[CONTROL_PLANE].is_null(),
@@ -93,6 +104,8 @@ impl Node {
             lacks_pod: !has_pod,
             has_learner: labels[LEARNER] == "true",
             zone: labels[ZONE].as_str().map(str::to_owned),
+            is_being_removed: is_being_removed(object),
+            refuses_pod: selector.only_harmless_taints && taints.iter().any(|taint| taint["effect"] == "NoExecute"),
         }
     }
 

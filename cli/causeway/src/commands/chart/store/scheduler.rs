@@ -84,7 +84,7 @@ impl Scheduler {
             "type": "PodScheduled",
             "status": "False",
             "reason": "Unschedulable",
-            "message": "no node is free for a member of the store: add one, or uncordon a drained one",
+            "message": "no node is free for a member of the store: add one, uncordon a drained one, or remove the taints of one",
             "lastTransitionTime": format!("{:.0}", jiff::Timestamp::now()),
         });
         let version = &pod["metadata"]["resourceVersion"];
@@ -104,7 +104,9 @@ fn decide<'a>(pods: &[Value], nodes: &'a Nodes, is_just_bound: impl Fn(&str) -> 
         if running.iter().any(|pod| !is_deleted(pod)) {
             return None;
         }
-        if node.is_tainted {
+        // Other taints decide only where new members go: one that keeps its label is needed, if only to hand its data over.
+        let is_ending_for_good = node.is_being_removed && !running.is_empty();
+        if node.refuses_pod || is_ending_for_good {
             return (has_successor && !running.is_empty()).then_some(Decision::Wait);
         }
         let has_refused = !ended.is_empty() && is_just_bound(name);
@@ -149,10 +151,11 @@ mod tests {
         let of_kubernetes = json!({"spec": {"schedulerName": "default-scheduler"}});
         let on = |node: &str, phase: &str| json!({"spec": {"nodeName": node}, "status": {"phase": phase}});
         let ending = |node: &str| json!({"metadata": {"deletionTimestamp": "now"}, "spec": {"nodeName": node}});
+        let plain = Node { is_being_removed: false, ..Node::DELETED };
         let mut nodes = Nodes::from([
-            ("down".to_owned(), Node { is_down: true, ..Node::DELETED }),
-            ("tainted".to_owned(), Node { is_tainted: true, ..Node::DELETED }),
-            ("up".to_owned(), Node::DELETED),
+            ("down".to_owned(), Node { is_down: true, ..plain.clone() }),
+            ("tainted".to_owned(), Node { is_tainted: true, refuses_pod: true, ..plain.clone() }),
+            ("up".to_owned(), plain.clone()),
         ]);
         for (others, is_just_bound, wanted) in [
             (vec![], true, vec![Bind("up"), Bind("down"), NoNode]),
@@ -168,7 +171,12 @@ mod tests {
         // Regression: Karpenter started two machines for the only member.
         let pods = [ending("tainted"), on("down", "Running"), waiting.clone(), waiting];
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), NoNode]);
-        nodes.insert("up".to_owned(), Node { has_learner: true, ..Node::DELETED });
+        nodes.insert("up".to_owned(), Node { has_learner: true, ..plain.clone() });
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), Wait]);
+        // Regression: the only member got no pod on a node with a taint, so it could not hand its data over.
+        let nodes = Nodes::from([("kept".to_owned(), Node { is_tainted: true, ..plain })]);
+        assert_eq!(decide(&pods[2..3], &nodes, |_| false), [Bind("kept")]);
+        let nodes = Nodes::from([("tainted".to_owned(), Node::DELETED)]);
+        assert_eq!(decide(&pods[..3], &nodes, |_| false), [NoNode]);
     }
 }

@@ -11,6 +11,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         node_label: vec!["os=linux".to_owned()],
         harmless_taint: vec!["not-ready".to_owned()],
         only_harmless_taints: nodes.contains("evictable"),
+        revoked_node: nodes.split(", ").filter(|it| it.contains("revoked")).map(|it| it[..1].to_owned()).collect(),
         ..Selector::default()
     };
     let (mut all, mut members, mut pinned_before) = (Nodes::new(), Members::new(), None);
@@ -260,6 +261,17 @@ fn only_a_voter_without_a_replacement_asks_for_a_node() {
         assert!(!asks(3, nodes), "{nodes}");
     }
     assert!(!asks(1, "a voter, b voter") && !asks(5, "a voter, b voter, c voter"));
+}
+
+/// Regression: a drain gave a revoked node a member, and with it the keys of root and of the authority.
+#[test]
+fn a_revoked_node_gets_no_member_and_loses_the_one_that_it_has() {
+    check(&[
+        (3, "a voter, b voter, c revoked, d", "abd+"),
+        (3, "a voter, b voter, c revoked", "ab"),
+        (1, "a voter revoked, b", "ab+"),
+        (3, "a voter revoked, b voter, c voter", "bc"),
+    ]);
 }
 
 #[test]
