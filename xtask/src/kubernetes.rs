@@ -80,7 +80,8 @@ pub(crate) fn stage() -> Result<Command> {
 /// Builds Karpenter, which one of the chaos scenarios runs, and copies its CustomResourceDefinitions.
 pub(crate) fn install_karpenter() -> Result<()> {
     peers::build_these(&["karpenter"])?;
-    let (module, folder) = (peers::files_of("karpenter", "sigs.k8s.io/karpenter")?, directory().join("karpenter"));
+    let module = peers::files_of("karpenter", "sigs.k8s.io/karpenter")?;
+    let folder = directory().join("karpenter");
     fs::create_dir_all(&folder)?;
     for file in [repo::files(&module.join("pkg/apis/crds"))?, repo::files(&module.join("kwok/apis/crds"))?].concat() {
         fs::write(folder.join(file.file_name().unwrap_or_default()), fs::read(&file)?)?;

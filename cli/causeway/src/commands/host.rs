@@ -70,7 +70,9 @@ impl Host {
     /// Waits until the agent is healthy. Its unit was started after `since`.
     pub(crate) async fn wait_ready(&self, since: SystemTime) -> Result<()> {
         let began = Instant::now();
-        let (mut said, mut said_at, mut refused) = (String::new(), None::<Instant>, None);
+        let mut said = String::new();
+        let mut said_at: Option<Instant> = None;
+        let mut refused = None;
         loop {
             let Err(lack) = self.look().await else {
                 eprintln!("the agent is ready");
@@ -98,7 +100,8 @@ impl Host {
             // An outage of the store has other words each time.
             if is_told && said != lacks && said_at.is_none_or(|at| at.elapsed() > BETWEEN_LINES) {
                 eprintln!("waiting for the agent: {lacks}");
-                (said, said_at) = (lacks, Some(Instant::now()));
+                said = lacks;
+                said_at = Some(Instant::now());
             }
             tokio::time::sleep(if is_told { LOOK * 4 } else { LOOK }).await;
         }

@@ -33,7 +33,8 @@ pub(super) fn no_pod_does_more_than_its_job(cluster: &Cluster) -> Result<()> {
     let condition = |kind: &str| status(json!({"status": {"conditions": [{"type": kind, "status": "False"}]}}));
     let annotation = json!({"metadata": {"annotations": {"a": "b"}}});
     let post = |pod: &str, kind: &str, version: &str| {
-        let (file, target) = (cluster.api.home.join(format!("{pod}-{kind}")), json!({"kind": "Node", "name": "other"}));
+        let file = cluster.api.home.join(format!("{pod}-{kind}"));
+        let target = json!({"kind": "Node", "name": "other"});
         let body = json!({"apiVersion": version, "kind": kind, "metadata": {"name": pod}, "target": target});
         std::fs::write(&file, body.to_string())?;
         anyhow::Ok(format!("create --raw {CORE}/pods/{pod}/{} -f {}", kind.to_lowercase(), file.display()))

@@ -78,7 +78,8 @@ fn start(stage: &mut Stage) -> Result<Process> {
     wait_until("its kinds are served", SETTLE, || east.apply(&class).and_then(|()| east.apply(pool("first"))))?;
     let environment = ["env", "-i", "SYSTEM_NAMESPACE=kube-system", "DISABLE_LEADER_ELECTION=true"].map(str::to_owned);
     let program = [format!("KUBECONFIG={}", east.api.kubeconfig("admin")), tools::program("karpenter")?];
-    let (words, log) = ([&environment[..], &program].concat(), east.api.home.join("karpenter.log"));
+    let words = [&environment[..], &program].concat();
+    let log = east.api.home.join("karpenter.log");
     Process::start(&mut stage.ledger, "karpenter", &east.plan.store_netns, &log, &words)
 }
 

@@ -53,7 +53,8 @@ pub(super) fn each_is_lost(stage: &mut Stage) -> Result<String> {
 }
 
 pub(super) fn add_machine(stage: &mut Stage, number: u8) -> Result<Node> {
-    let (name, labels) = (format!("east-{number}"), json!({CONTROL_PLANE: "", CHOSEN: ""}));
+    let name = format!("east-{number}");
+    let labels = json!({CONTROL_PLANE: "", CHOSEN: ""});
     stage.east.apply(json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": name, "labels": labels}}))?;
     start_machine(stage, name, number)
 }

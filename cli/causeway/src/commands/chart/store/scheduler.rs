@@ -17,7 +17,7 @@ use super::workload;
 const NAME: &str = "causeway-store-placer";
 /// The pause before a kubelet that has refused a pod gets the next one. Refused pods stay until Kubernetes collects them.
 const AFTER_FAILURE: Duration = Duration::from_secs(30);
-/// How long a pod has no node before it asks for one. Each move has moments without one, and a machine costs money.
+/// How long a pod waits before it is marked unschedulable. Every move leaves one pending briefly, which needs no new machine.
 const BEFORE_ASKING: Duration = Duration::from_secs(5);
 
 pub(super) struct Scheduler {
