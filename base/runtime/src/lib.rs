@@ -49,4 +49,4 @@ pub use signals::terminated;
 pub use tasks::{Stopped, Tasks};
 pub use text_file::{read_text, text_of, text_with_gaps, without_mark};
 pub use time::scaled::follow_clock;
-pub use time::{at_machine_time, now, sleep, sleep_until, wall};
+pub use time::{at_machine_time, now, sleep, sleep_until, wall, with_cpu_time};

@@ -8,6 +8,8 @@ pub(crate) mod scaled;
 
 use std::time::{Duration, Instant, SystemTime};
 
+use nix::time::ClockId;
+
 use self::scaled::PACE;
 
 /// Sleeps until the given time, or forever if it is `None`. Use it in a `select!` with a core's `poll_timeout`.
@@ -40,7 +42,28 @@ pub fn wall() -> SystemTime {
     PACE.get().map_or_else(SystemTime::now, |pace| pace.borrow().wall(real(), SystemTime::now()))
 }
 
+/// Does some work, and also returns the CPU time that this thread spent on it. Unlike the time that passed, it does not grow when
+/// the machine is busy or the work waits for a lock.
+pub fn with_cpu_time<T>(work: impl FnOnce() -> T) -> (T, Duration) {
+    let spent = || ClockId::CLOCK_THREAD_CPUTIME_ID.now().map(Duration::from).unwrap_or_default();
+    let before = spent();
+    let result = work();
+    (result, spent().saturating_sub(before))
+}
+
 /// The machine's clock, which a test may have paused.
 fn real() -> Instant {
     tokio::time::Instant::now().into_std()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn waiting_costs_no_cpu_time() {
+        let wait = Duration::from_millis(50);
+        let ((), cost) = with_cpu_time(|| std::thread::sleep(wait));
+        assert!(cost > Duration::ZERO && cost < wait / 2, "{cost:?}");
+    }
 }

@@ -6,7 +6,6 @@ use crate::{
     nat,
 };
 use model::EndpointId;
-use nix::time::ClockId;
 use std::{
     collections::BTreeMap,
     net::IpAddr,
@@ -60,22 +59,18 @@ impl FlowsOfEndpoints {
 
 /// Looks how full the maps are, and deletes expired flows if that is due or needed.
 pub(crate) fn inspect(kernel: &mut Pinned, is_due: bool) -> Result<Inspection, InspectError> {
-    let (start, cpu_before) = (Instant::now(), cpu_time()?);
-    let done = |collected, crowded| {
-        Ok(Inspection { collected, crowded, took: start.elapsed(), cost: cpu_time()?.saturating_sub(cpu_before) })
-    };
-    if !is_due && crowded(kernel)?.is_empty() {
-        return done(None, Vec::new());
-    }
-    let now = conntrack::now()?;
-    let (nat, flows) = (nat::collect(kernel, now)?, conntrack::collect(kernel, now)?);
-    tracing::debug!(live = flows.live, deleted = flows.deleted, "expired flows collected");
-    done(Some((flows, nat)), crowded(kernel)?)
-}
-
-/// The CPU time of this thread.
-pub(crate) fn cpu_time() -> std::io::Result<Duration> {
-    Ok(ClockId::CLOCK_THREAD_CPUTIME_ID.now()?.into())
+    let start = Instant::now();
+    let (found, cost) = runtime::with_cpu_time(|| -> Result<_, InspectError> {
+        if !is_due && crowded(kernel)?.is_empty() {
+            return Ok((None, Vec::new()));
+        }
+        let now = conntrack::now()?;
+        let (nat, flows) = (nat::collect(kernel, now)?, conntrack::collect(kernel, now)?);
+        tracing::debug!(live = flows.live, deleted = flows.deleted, "expired flows collected");
+        Ok((Some((flows, nat)), crowded(kernel)?))
+    });
+    let (collected, crowded) = found?;
+    Ok(Inspection { collected, crowded, took: start.elapsed(), cost })
 }
 
 fn crowded(kernel: &mut Pinned) -> Result<Vec<Crowded>, KernelError> {

@@ -1,6 +1,5 @@
 //! Loads the programs into the kernel and pins their maps.
 
-use crate::flows::cpu_time;
 use crate::version;
 use crate::{
     Acceleration, Config, Encryption, Error,
@@ -204,14 +203,13 @@ fn ensure_policy(root: &Path) -> Result<(), Error> {
 fn load_program(object: &mut Ebpf, name: &'static str, costs: &mut Vec<Cost>) -> Result<Arc<OwnedFd>, Error> {
     let program = object.program_mut(name).ok_or(Error::NoProgram(name))?;
     let failed = |source| Error::Program { name, source: Box::new(source) };
-    let started = cpu_time().unwrap_or_default();
-    match program {
-        Loadable::SchedClassifier(program) => program.load().map_err(failed)?,
-        Loadable::Xdp(program) => program.load().map_err(failed)?,
-        Loadable::CgroupSockAddr(program) => program.load().map_err(failed)?,
-        _ => return Err(Error::NoProgram(name)),
-    }
-    let duration = cpu_time().unwrap_or_default().saturating_sub(started);
+    let (loaded, duration) = runtime::with_cpu_time(|| match program {
+        Loadable::SchedClassifier(program) => program.load().map_err(failed),
+        Loadable::Xdp(program) => program.load().map_err(failed),
+        Loadable::CgroupSockAddr(program) => program.load().map_err(failed),
+        _ => Err(Error::NoProgram(name)),
+    });
+    loaded?;
     let info = program.info().map_err(failed)?;
     let verified_instructions = info.verified_instruction_count().unwrap_or_default();
     costs.push(Cost { program: name, verified_instructions, duration });

@@ -14,7 +14,8 @@ use tokio::io::unix::AsyncFd;
 
 use crate::alarm::{INTERVAL, report};
 
-/// The pause after a read is this many times as long as the read. A router among the nodes has very many routes.
+/// The pause after a read is this many times its CPU time. A router among the nodes has very many routes. The time that a read
+/// waits for the kernel's lock does not count, because a new device has no host firewall until the next one.
 const SHARE: u32 = 10;
 /// The kernel does not report every change, such as the end of a route's lifetime.
 const READ_ANYWAY: Duration = Duration::from_secs(60);
@@ -59,10 +60,10 @@ impl NetworkWriters {
                     () = relevant_change(&mut changes, &devices) => {}
                     () = runtime::sleep(wait) => {}
                 }
-                let (began, result) = (runtime::now(), self.read());
+                let (result, cost) = runtime::with_cpu_time(|| self.read());
                 wait = if result.is_ok() { READ_ANYWAY } else { INTERVAL };
                 report(&alarms, "node-network", result);
-                runtime::sleep((runtime::now() - began) * SHARE).await;
+                runtime::sleep(cost * SHARE).await;
             }
         });
         Ok(network)

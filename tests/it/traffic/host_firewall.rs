@@ -72,7 +72,10 @@ pub(super) fn covers_every_way_in(cluster: &Cluster, ipv6: bool) -> Result<()> {
     let nodes = json!({"matchLabels": {"kubernetes.io/hostname": "east-1"}});
     cluster.apply("cilium.io/v2", KIND, &json!({"nodeSelector": nodes, "ingress": [{"fromEntities": ["cluster"]}]}))?;
     wait_until("the policy applies", SETTLE, || outside.is_dropped(node.at(ipv6, PORT), Reason::Policy))?;
-    ways.iter().try_for_each(|(from, to)| from.is_dropped(*to, Reason::Policy))?;
+    // A way is open before the agent has seen its device or address.
+    for (from, to) in ways {
+        wait_until("the way is closed", SETTLE, || from.is_dropped(to, Reason::Policy))?;
+    }
     other.connect(node.at(ipv6, PORT))?;
     client.connect(other.at(ipv6, service.node_port))?.echo()?;
     cluster.delete(KIND)?;
