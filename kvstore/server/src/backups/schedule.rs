@@ -91,11 +91,15 @@ impl Scheduler {
         // A store that restarts more often than that must make its backups too.
         let age = prepared.ok().flatten();
         let mut pause = age.map_or(self.every.min(SOON), |age| self.every.saturating_sub(age));
+        let mut saved_revision = None;
         while matches!(self.events.recv_timeout(pause), Err(RecvTimeoutError::Timeout)) {
             pause = self.every.min(SOON);
             // A directory that vanishes later is not made again: its volume may be unmounted.
             is_prepared = is_prepared || self.attempt(PATIENCE, BackupDir::prepare)?.is_ok();
-            if !is_prepared {
+            let revision = self.handle.revision();
+            // A member without a leader learns nothing, and copies of its last state would push all earlier ones out.
+            let is_stuck = self.handle.leader() == 0 && saved_revision == Some(revision);
+            if !is_prepared || is_stuck {
                 continue;
             }
             let handle = self.handle.clone();
@@ -103,6 +107,7 @@ impl Scheduler {
             if let Ok(path) = self.attempt(patience, move |dir| dir.take(&handle))? {
                 tracing::info!(path = %path.display(), "a snapshot was saved");
                 pause = self.every;
+                saved_revision = Some(revision);
             }
         }
         None

@@ -1,5 +1,6 @@
 //! Disks that are lost or put back, and the ways on from there.
 
+use std::collections::BTreeSet;
 use std::time::Duration;
 
 use etcd_client::{GetOptions, MemberAddOptions, MemberListResponse, StatusResponse};
@@ -255,4 +256,29 @@ async fn a_store_whose_backups_fail_serves_and_says_so() {
     cluster.start(0).unwrap();
     eventually("one that is due is saved", async || saved().iter().any(|path| !before.contains(path)).then_some(()))
         .await;
+}
+
+/// Regression: after a day without a majority, all backups were copies of the last state.
+#[tokio::test(flavor = "multi_thread")]
+async fn a_member_without_a_leader_keeps_its_earlier_backups() {
+    let folder = tempfile::tempdir().unwrap();
+    let backups =
+        Backups { dir: BackupDir { path: folder.path().to_owned(), keep: 2 }, every: Duration::from_millis(20) };
+    let mut cluster = Cluster::found(3, |at, config| config.backups = (at == 0).then(|| backups.clone()));
+    let saved = || BTreeSet::from_iter(folder.path().read_dir().unwrap().map(|entry| entry.unwrap().file_name()));
+    let mut client = cluster.client(0).await;
+    client.put("k", "1", None).await.unwrap();
+    eventually("backups are saved", async || (saved().len() >= 2).then_some(())).await;
+    cluster.kill(1);
+    cluster.kill(2);
+    eventually("no more are saved", async || {
+        let before = saved();
+        tokio::time::sleep(backups.every * 15).await;
+        (saved() == before).then_some(())
+    })
+    .await;
+
+    let before = saved();
+    cluster.start(1).unwrap();
+    eventually("they go on with a leader", async || saved().is_disjoint(&before).then_some(())).await;
 }
