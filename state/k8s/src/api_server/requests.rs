@@ -26,6 +26,9 @@ pub enum RequestError {
     /// The API server no longer has the revision that was asked for.
     #[error("{0}")]
     Expired(String),
+    /// The API server is overloaded, or fails for a reason of its own, such as the loss of its etcd.
+    #[error("{0}")]
+    Unavailable(String),
     /// The API server has answered with another error.
     #[error("{0}")]
     Refused(String),
@@ -37,6 +40,13 @@ pub enum RequestError {
     Timeout,
 }
 
+impl RequestError {
+    /// Whether the same request may succeed a moment later.
+    pub fn is_transient(&self) -> bool {
+        matches!(self, Self::Unavailable(_) | Self::Unreachable(_) | Self::Timeout)
+    }
+}
+
 impl From<kube::Error> for RequestError {
     fn from(error: kube::Error) -> Self {
         let text = error_text::of(&error);
@@ -44,6 +54,7 @@ impl From<kube::Error> for RequestError {
             kube::Error::Api(status) if status.code == 404 => Self::NotFound(text),
             kube::Error::Api(status) if status.code == 409 => Self::Conflict(text),
             kube::Error::Api(status) if status.code == 410 => Self::Expired(text),
+            kube::Error::Api(status) if status.code == 429 || status.code >= 500 => Self::Unavailable(text),
             kube::Error::Api(_) => Self::Refused(text),
             _ => Self::Unreachable(text),
         }
@@ -149,4 +160,17 @@ fn as_json_and_yaml(value: &Value) -> String {
         }
     }
     text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_overloaded_server_is_asked_again_and_one_that_forbids_is_not() {
+        for (code, is_transient) in [(429, true), (500, true), (503, true), (401, false), (403, false), (422, false)] {
+            let status = kube::core::Status { code, ..Default::default() };
+            assert_eq!(RequestError::from(kube::Error::Api(status.into())).is_transient(), is_transient, "{code}");
+        }
+    }
 }

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
-use k8s::{Connection, RequestError};
+use k8s::Connection;
 use serde_json::Value;
 
 use super::node::{self, Node, Selector};
@@ -61,7 +61,7 @@ impl HandOver {
     async fn node(&self, connection: &Connection) -> Option<Value> {
         loop {
             match connection.get(&format!("/api/v1/nodes/{}", self.node_name)).await {
-                Err(RequestError::Unreachable(_) | RequestError::Timeout) => runtime::sleep(EVERY).await,
+                Err(error) if error.is_transient() => runtime::sleep(EVERY).await,
                 answer => return answer.ok().flatten(),
             }
         }
