@@ -160,7 +160,9 @@ impl Placer {
         }
         let missing = selector.only_node.as_ref().filter(|name| !existing.contains_key(*name));
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));
-        let missing = missing.or_else(|| plan.has_no_place().then(|| "no Node fits store.nodeSelector".to_owned()));
+        let revoked = if selector.revoked_node.is_empty() { "" } else { " and is not in store.users.revokedNodes" };
+        let no_place = plan.has_no_place().then(|| format!("no Node fits store.nodeSelector{revoked}"));
+        let missing = missing.or(no_place);
         let stuck = next.as_ref().err().filter(|_| failing_for > WORTH_TELLING).map(|error| format!("{error:#}"));
         let stuck = stuck.map(|stuck| {
             coming_loss.or_else(|| plan.awaited()).into_iter().chain([stuck]).collect::<Vec<_>>().join("; ")

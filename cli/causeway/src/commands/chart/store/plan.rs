@@ -112,17 +112,16 @@ impl Plan<'_> {
         is_even && self.shortfall().is_some()
     }
 
-    /// What to do about voters whose nodes are down.
+    /// What to do about voters whose nodes are down or refuse their pods.
     pub(super) fn awaited(&self) -> Option<String> {
-        let is_down = |name: &String| self.nodes.get(name).is_some_and(|node| node.is_down);
-        let voters = self.members.iter().filter(|(name, member)| member.is_voter() && is_down(name));
-        let nodes: Vec<&str> = voters.map(|(name, _)| name.as_str()).collect();
-        (!nodes.is_empty()).then(|| {
-            format!(
-                "the store waits for {}: start that node, or delete its Node, which gives up its disk",
-                nodes.join(" and ")
-            )
-        })
+        let advice = |is_awaited: fn(&Node) -> bool, remedy: &str| {
+            let voters = self.members.iter().filter(|(_, member)| member.is_voter()).map(|(name, _)| name.as_str());
+            let nodes: Vec<&str> = voters.filter(|name| self.nodes.get(*name).is_some_and(is_awaited)).collect();
+            (!nodes.is_empty()).then(|| format!("the store waits for {}: {remedy}", nodes.join(" and ")))
+        };
+        let down = advice(|node| node.is_down, "start that node, or delete its Node, which gives up its disk");
+        let tainted = advice(|node| node.refuses_pod && !node.is_down, "remove that node's NoExecute taint");
+        [down, tainted].into_iter().flatten().reduce(|first, second| format!("{first}; {second}"))
     }
 
     /// A voter that must leave waits for the learners, so these cannot wait for an odd number.

@@ -24,7 +24,8 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             "os": if has("windows") { "windows" } else { "linux" },
         });
         let taints = ["gpu", "not-ready", "karpenter.sh/disrupted"].into_iter().filter(|key| has(key));
-        let taints: Vec<_> = taints.map(|key| json!({"key": key, "effect": "NoSchedule"})).collect();
+        let effect = if has("NoExecute") { "NoExecute" } else { "NoSchedule" };
+        let taints: Vec<_> = taints.map(|key| json!({"key": key, "effect": effect})).collect();
         let object = json!({
             "metadata": {"name": name, "labels": labels},
             "spec": {"unschedulable": has("cordoned") || has("drained"), "taints": taints},
@@ -375,6 +376,7 @@ fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
         (3, "a voter down cordoned silent, b voter #5, c", "b="),
     ]);
     assert!(with_plan(1, "a voter down, b", |plan| plan.awaited()).unwrap().contains("waits for a"));
+    assert!(with_plan(1, "a voter gpu NoExecute evictable, b", |plan| plan.awaited()).unwrap().contains("taint"));
     for waiting in ["a voter down cordoned, b", "a voter down cordoned, b learner"] {
         assert_eq!(with_plan(1, waiting, |plan| plan.coming_loss()), None, "{waiting}");
     }
