@@ -4,7 +4,7 @@
 
 use std::time::Duration;
 
-use model::{ClusterName, Node, Prefix};
+use model::{AddressKind, ClusterName, Node, Prefix};
 use statedb::{Reader, Writer};
 use tables::{Alarm, NodeRow};
 
@@ -54,24 +54,31 @@ fn first_overlap<'a>(nodes: impl Iterator<Item = &'a Node>) -> Option<String> {
     None
 }
 
-/// A host that gets another name has both for a while.
+/// A host that gets another name has both for a while. Other addresses tell nothing: nodes behind one NAT share the external one, and
+/// nodes with one range that of the router.
 fn is_same_machine(one: &Node, other: &Node) -> bool {
-    one.name == other.name || one.addresses.iter().any(|it| other.addresses.iter().any(|own| own.ip == it.ip))
+    one.name == other.name
+        || one.ips(AddressKind::InternalIp).any(|ip| other.ips(AddressKind::InternalIp).any(|own| own == ip))
 }
 
 #[cfg(test)]
 mod tests {
+    use model::NodeAddress;
+
     use super::*;
 
     /// Regression: all was OK while a host that had left had the route of a live one.
     #[test]
     fn only_ranges_of_two_machines_overlap() {
         let with = |number: u8, range: &str| {
-            let node = format!(
-                r#"{{"Name":"n000{number}","Cluster":"east","ClusterID":1,"IPAddresses":[{{"Type":"InternalIP","IP":"192.0.2.{number}"}}]}}"#
-            );
-            let node = wire::node::decode("key", &format!("n000{number}"), node.as_bytes()).unwrap();
-            Node { ipv4_alloc_cidr: range.parse().ok(), ..node }
+            let range: Prefix = range.parse().unwrap();
+            let mut node =
+                Node::new(format!("n000{number}").parse().unwrap(), "east".parse().unwrap(), "1".parse().unwrap());
+            node.addresses.extend([
+                NodeAddress { kind: AddressKind::InternalIp, ip: [192, 0, 2, number].into() },
+                NodeAddress { kind: AddressKind::CiliumInternalIp, ip: crate::node::router(range) },
+            ]);
+            Node { ipv4_alloc_cidr: Some(range), ..node }
         };
         let apart = [with(1, "10.1.0.0/16"), with(2, "10.2.1.0/24"), with(3, "10.2.2.0/24")];
         let beside = |node: Node| first_overlap(apart.iter().chain([&node]));

@@ -88,6 +88,11 @@ impl Node {
         self.addresses.iter().filter(move |a| a.kind == kind).map(|a| a.ip)
     }
 
+    /// The addresses of its machine. That of the router is not among them: whichever node has the pod CIDR has it.
+    pub fn host_ips(&self) -> impl Iterator<Item = IpAddr> + '_ {
+        self.addresses.iter().filter(|address| address.kind != AddressKind::CiliumInternalIp).map(|address| address.ip)
+    }
+
     /// The external addresses that it says are on its own devices. Others a router may only translate, also for several nodes.
     pub fn held_external_ips(&self) -> impl Iterator<Item = IpAddr> + '_ {
         let held = self.annotations.get(Self::HELD_EXTERNAL_IPS).map_or("", String::as_str);
