@@ -103,6 +103,11 @@ impl Following {
         self.core.handle_accept_absence();
     }
 
+    /// The same for those of them that `is_gone` chooses.
+    pub fn accept_absence_of(&mut self, is_gone: impl FnMut(&[u8]) -> bool) {
+        self.core.handle_accept_absence_of(is_gone);
+    }
+
     /// Lists again, for readers that want to see the same content twice.
     pub fn relist(&mut self) {
         self.core.handle_relist();

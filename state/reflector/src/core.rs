@@ -322,6 +322,19 @@ impl<D: Decode> Core<D> {
         }
     }
 
+    /// Whether the row of this key is known to be gone. The delete that must follow is not held.
+    pub(crate) fn expect_delete_if(&mut self, key: &[u8], is_gone: impl FnOnce(&<D::Row as Row>::Key) -> bool) -> bool {
+        let name = wire::key::name_after(&self.prefix, key);
+        let name = name.filter(|name| self.decode.row_key(name).is_some_and(|row| is_gone(&row)));
+        self.announced.extend(name.map(str::to_owned));
+        name.is_some()
+    }
+
+    /// Deletes a row of which the store has never told.
+    pub(crate) fn delete(&mut self, key: <D::Row as Row>::Key) {
+        self.effects.push_back(Effect::Delete(key));
+    }
+
     /// How many keys an unknown store lacks; `None` when the store is known.
     pub fn unproven(&self) -> Option<usize> {
         self.absence.unproven()

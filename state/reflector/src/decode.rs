@@ -1,5 +1,7 @@
 //! How the keys of a prefix become rows: the one part of an import that differs from table to table.
 
+use std::net::IpAddr;
+
 use kvstore::KeyValue;
 use model::ClusterName;
 use statedb::Row;
@@ -58,6 +60,11 @@ pub trait Decode: Send + Sync + 'static {
 
     /// Whether a row of this cluster comes from an earlier run's disk.
     fn is_restored(&self, row: &Self::Row) -> bool;
+
+    /// The addresses of the machine that a row stands for, or that it is on.
+    fn hosts(_row: &Self::Row) -> impl Iterator<Item = IpAddr> {
+        std::iter::empty()
+    }
 
     /// The entries of kernel maps that a change leads to, to measure how long it takes; `None` stands for an absent row.
     fn marks(_before: Option<&Self::Row>, _after: Option<&Self::Row>) -> Vec<Mark> {

@@ -1,5 +1,7 @@
 //! The task of an import: a follower, a [`Core`] and a table.
 
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,6 +11,7 @@ use statedb::{Initializer, Row, Writer};
 use tables::{Alarm, Rejected};
 use tokio::sync::watch;
 
+use crate::gone_hosts::HostChanges;
 use crate::restored::Restored;
 use crate::{ClaimValidator, ClaimsVersion, Core, Decode, Effect, Exporter, Metrics, StoreHealth};
 
@@ -103,6 +106,7 @@ impl Import {
             initializer: Some(initializer),
             restored: Restored::new(),
             is_store_unknown: false,
+            dropped_hosts: BTreeSet::new(),
         };
         import.run(following)
     }
@@ -116,6 +120,8 @@ struct Running<D: Decode> {
     restored: Restored<D>,
     /// The first list comes from another store than the restored rows.
     is_store_unknown: bool,
+    /// The hosts whose unproven rows were dropped since the store became unknown.
+    dropped_hosts: BTreeSet<IpAddr>,
 }
 
 // === impl Running ===
@@ -161,6 +167,9 @@ impl<D: Decode> Running<D> {
             self.core.handle_timeout(at, &evidence);
             if !is_nodes && self.core.unproven().is_some_and(|keys| keys > 0) {
                 self.import.health.ask_for_nodes(at);
+                self.drop_rows_of_gone_hosts(at, &mut following);
+            } else {
+                self.dropped_hosts.clear();
             }
             let (relist, accept) = self.apply(at);
             let is_proven = self.initializer.is_none() && self.core.unproven().is_none();
@@ -176,6 +185,30 @@ impl<D: Decode> Running<D> {
                 tokio::task::yield_now().await;
             }
         }
+    }
+
+    fn drop_rows_of_gone_hosts(&mut self, now: Instant, following: &mut Following) {
+        let hosts = self.import.health.gone_hosts(now);
+        if !hosts.is_subset(&self.dropped_hosts) {
+            let rows = self.writer.reader().snapshot();
+            let is_gone = |key: &_| rows.get(key).is_some_and(|row| D::hosts(row).any(|host| hosts.contains(&host)));
+            following.accept_absence_of(|key| self.core.expect_delete_if(key, is_gone));
+            for (_, successor) in self.restored.unproven_rows().filter(|(restored, _)| is_gone(restored)) {
+                self.core.delete(successor.clone());
+            }
+        }
+        self.dropped_hosts = hosts;
+    }
+
+    fn report_hosts(&self, now: Instant, mut hosts: HostChanges) {
+        if !hosts.deleted.is_empty() {
+            // The machine may go on under another name.
+            let rows = self.writer.reader().snapshot();
+            for host in rows.by("cluster", self.import.cluster.as_str()).flat_map(|row| D::hosts(row)) {
+                hosts.deleted.remove(&host);
+            }
+        }
+        self.import.health.handle_hosts(now, hosts);
     }
 
     /// Adds to the end of a list what the follower cannot know: the restored rows that the store lacks.
@@ -208,6 +241,7 @@ impl<D: Decode> Running<D> {
                 }
             }
         };
+        let mut hosts = (D::RESOURCE == "nodes").then(HostChanges::default);
         self.writer.write(|txn| {
             for effect in effects {
                 match effect {
@@ -224,12 +258,18 @@ impl<D: Decode> Running<D> {
                             if there.is_none_or(|there| **there != row) {
                                 received(there.map(|there| &**there), Some(&row));
                             }
+                            if let Some(hosts) = &mut hosts {
+                                hosts.written.extend(D::hosts(&row));
+                            }
                             txn.upsert(row);
                         }
                     }
                     Effect::Delete(key) => {
                         if let Some(there) = txn.get(&key).filter(|there| decode.owns(there)).cloned() {
                             received(Some(&there), None);
+                            if let Some(hosts) = &mut hosts {
+                                hosts.deleted.extend(D::hosts(&there));
+                            }
                             txn.delete(&key);
                         }
                         restored.handle_delete(txn, &key);
@@ -258,6 +298,9 @@ impl<D: Decode> Running<D> {
                 }
             }
         });
+        if let Some(hosts) = hosts {
+            self.report_hosts(now, hosts);
+        }
         let unproven = self.restored.unproven();
         // All restored rows are back, and a list ends the alarm.
         relist |= had_unproven && unproven == 0 && !accept;

@@ -1,6 +1,7 @@
 //! How old the data of each store is, and what proves that a restored or replaced store is complete.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,7 @@ use model::ClusterName;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
+use crate::gone_hosts::{GoneHosts, HostChanges};
 use crate::positions::{Positions, is_same_store};
 
 /// The nodes are listed at most this often on request: each list is work for the store.
@@ -37,6 +39,7 @@ struct State {
     /// Since when every heartbeat came in time.
     fresh_since: Option<Instant>,
     nodes_back: Option<Instant>,
+    gone_hosts: GoneHosts,
     /// When a list of the nodes was last requested.
     nodes_asked: Option<Instant>,
     /// The store of the rows that were restored from disk.
@@ -189,6 +192,15 @@ impl StoreHealth {
     /// A list contained all nodes that we knew.
     pub fn handle_nodes_back(&self, now: Instant) {
         self.state.lock().nodes_back = Some(now);
+    }
+
+    /// A node's address counts as gone for as long as readers may keep its pods.
+    pub(crate) fn handle_hosts(&self, now: Instant, changes: HostChanges) {
+        self.state.lock().gone_hosts.handle_changes(now, now + self.lease_ttl, changes);
+    }
+
+    pub(crate) fn gone_hosts(&self, now: Instant) -> BTreeSet<IpAddr> {
+        self.state.lock().gone_hosts.at(now)
     }
 
     /// Another prefix lacks keys that we knew, so it must be known whether all nodes are there. Only a list shows that, and

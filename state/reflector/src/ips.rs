@@ -1,5 +1,6 @@
 //! `ip/v1/default/` to table `ips`.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use kvstore::KeyValue;
@@ -87,6 +88,10 @@ impl Decode for IpDecode {
 
     fn is_restored(&self, row: &IpClaim) -> bool {
         row.origin.source == Source::Restored
+    }
+
+    fn hosts(row: &IpClaim) -> impl Iterator<Item = IpAddr> {
+        row.entry.host_ip.into_iter()
     }
 
     fn marks(before: Option<&IpClaim>, after: Option<&IpClaim>) -> Vec<Mark> {

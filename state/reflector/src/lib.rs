@@ -25,6 +25,7 @@ mod core;
 mod decode;
 mod driver;
 mod export;
+mod gone_hosts;
 mod health;
 mod heartbeat;
 mod heartbeat_writer;

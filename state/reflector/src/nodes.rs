@@ -1,5 +1,6 @@
 //! `nodes/v1/<cluster>/` to table `nodes`.
 
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use kvstore::KeyValue;
@@ -98,6 +99,10 @@ impl Decode for NodeDecode {
 
     fn is_restored(&self, row: &NodeRow) -> bool {
         row.node.source == Source::Restored
+    }
+
+    fn hosts(row: &NodeRow) -> impl Iterator<Item = IpAddr> {
+        row.node.host_ips()
     }
 
     fn marks(before: Option<&NodeRow>, after: Option<&NodeRow>) -> Vec<Mark> {

@@ -27,6 +27,11 @@ impl<D: Decode> Restored<D> {
         self.unproven.len()
     }
 
+    /// The rows that the store lacks, each with the key of the row that would replace it.
+    pub(crate) fn unproven_rows(&self) -> impl Iterator<Item = (&Key<D>, &Key<D>)> {
+        self.unproven.iter().map(|(successor, restored)| (restored, successor))
+    }
+
     pub(crate) fn handle_listed(&mut self, key: Key<D>) {
         self.listed.insert(key);
     }

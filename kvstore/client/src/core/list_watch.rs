@@ -227,6 +227,23 @@ impl ListWatch {
         self.emit(events);
     }
 
+    /// The same for some of them.
+    pub fn handle_accept_absence_of(&mut self, mut is_gone: impl FnMut(&[u8]) -> bool) {
+        let revision = self.store.as_ref().map_or(0, |store| store.revision);
+        let keys: Vec<Bytes> = self.known.unproven_keys().filter(|key| is_gone(key)).collect();
+        if keys.is_empty() {
+            return;
+        }
+        for key in &keys {
+            self.known.forget(key);
+        }
+        self.emit(keys.into_iter().map(|key| Event::Deleted { key, revision }).collect());
+        // Otherwise a list is to come, which counts by itself.
+        if self.known.unproven() == 0 && !matches!(self.state, State::Listing) && self.store.is_some() {
+            self.emit(vec![Event::Relisted { unproven: 0 }]);
+        }
+    }
+
     pub fn handle_proof(&mut self, now: Instant, answer: Result<RangeResult, Error>, jitter: f64) {
         if matches!(self.state, State::Counting) {
             return self.handle_count(now, answer, jitter);

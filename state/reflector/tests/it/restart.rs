@@ -127,6 +127,47 @@ async fn a_node_that_does_not_return_leaves_after_a_lease_of_heartbeats() {
     .await;
 }
 
+/// Regression: the pods of a removed node were backends again, until the last absent node was removed too.
+#[tokio::test(start_paused = true)]
+async fn the_pods_of_a_removed_node_go_without_waiting_for_other_nodes() {
+    let node = |name: &str, host: u8| {
+        let address = format!(r#"{{"Type":"InternalIP","IP":"192.0.2.{host}"}}"#);
+        format!(r#"{{"Name":"{name}","Cluster":"east","ClusterID":1,"IPAddresses":[{address}]}}"#)
+    };
+    let node_key = |name: &str| format!("cilium/state/nodes/v1/east/{name}");
+    let fill = async |bench: &Bench| {
+        for (name, host) in [("lost", 1), ("away", 2), ("before", 3), ("renamed", 3)] {
+            bench.put(&node_key(name), &node(name, host)).await;
+            for ip in [1, 2].map(|pod| format!("10.1.{host}.{pod}")) {
+                let entry = format!(r#"{{"IP":"{ip}","HostIP":"192.0.2.{host}","ID":65537}}"#);
+                bench.put(&format!("cilium/state/ip/v1/default/{ip}"), &entry).await;
+            }
+        }
+        check(bench, [4, 0, 6], 0).await;
+    };
+    let remove = async |bench: &Bench| {
+        check(bench, [4, 0, 6], 2).await;
+        for (name, addresses) in [("before", 6), ("lost", 4), ("away", 2)] {
+            let removed = wire::node::mark_removed(node(name, 99).as_bytes()).unwrap();
+            bench.put(&node_key(name), str::from_utf8(&removed).unwrap()).await;
+            sleep(Duration::from_secs(2)).await;
+            assert_eq!(bench.ips.1.snapshot().len(), addresses, "after {name}");
+        }
+    };
+    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    run(&fake, folder.path(), fill).await;
+    fake.wipe(false);
+    run(&fake, folder.path(), remove).await;
+
+    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    run(&fake, folder.path(), async |bench| {
+        fill(bench).await;
+        fake.wipe(false);
+        remove(bench).await;
+    })
+    .await;
+}
+
 /// Other clusters dropped a global Service as soon as the nodes were back.
 #[tokio::test(start_paused = true)]
 async fn a_service_stays_until_the_operator_is_back_too() {

@@ -140,6 +140,11 @@ impl Known {
         self.take(|entry| entry & UNPROVEN != 0)
     }
 
+    pub(super) fn unproven_keys(&self) -> impl Iterator<Item = Bytes> {
+        let places = self.places.iter().filter(|at| entry_at(&self.records, **at).0 & UNPROVEN != 0);
+        places.map(|at| [&self.prefix, key_at(&self.records, *at)].concat().into())
+    }
+
     pub(super) fn unproven(&self) -> usize {
         self.unproven
     }
