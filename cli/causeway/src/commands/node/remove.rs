@@ -64,8 +64,9 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
     // Agents keep the nodes that a restored store lacks.
     let known: Vec<Node> = socket.get(paths::NODES).await.unwrap_or_default();
     let is_known = known.iter().any(|node| node.name == format!("{cluster}/{name}"));
+    let is_found = !left.is_empty() || is_known;
     ensure!(
-        !left.is_empty() || is_known || (args.force && left.is_of_restored_store()),
+        is_found || (args.force && left.is_of_restored_store()),
         "the store has no keys of a node {cluster}/{name}: run the command on a host whose `causeway node list` shows it"
     );
     if !args.force {
@@ -80,7 +81,12 @@ pub(super) async fn run(args: &Args, socket: &Socket) -> Result<ExitCode> {
         }
     }
     let removed = left.remove(&*store).await.with_context(at)?;
-    print(&format!("node {cluster}/{name} is removed: {removed}\n"))?;
+    print(&match is_found {
+        true => format!("node {cluster}/{name} is removed: {removed}\n"),
+        false => {
+            format!("neither the store nor this host knows a node {cluster}/{name}: agents that do will drop it\n")
+        }
+    })?;
     Ok(ExitCode::SUCCESS)
 }
 
