@@ -1,17 +1,23 @@
 //! Deletes addresses from the store that an earlier run of this node's agent wrote, and whose pods are gone. Otherwise
 //! a killed agent's lease would keep them for 15 minutes, and every node would send traffic there.
+//!
+//! A restored store lacks the keys of pods that went while it was away, and readers keep those until every node is back. So this node
+//! writes each such key of its own and deletes it, which they take at once.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kvstore::{Backend, Compare, Error, Op, Range, Txn};
-use model::{ClusterName, NodeName, Prefix, Source};
+use kvstore::{Backend, Compare, Error, LOCK_LEASE_TTL, Op, Range, Txn};
+use model::{ClusterName, IpEntry, NodeName, Prefix, Source};
 use statedb::{Change, Reader, Snapshot};
-use tables::{Endpoint, Export, IpClaim};
+use tables::{Alarm, Endpoint, Export, IpClaim};
 
 /// Time to wait before an address counts as stale. It may just be in the course of being exported or deleted.
 const GRACE: Duration = Duration::from_secs(3);
+
+/// Time for the other readers to find a restored store, and between two attempts.
+const FOR_READERS: Duration = Duration::from_secs(10);
 
 pub(crate) struct Inputs {
     pub(crate) store: Arc<dyn Backend>,
@@ -19,6 +25,7 @@ pub(crate) struct Inputs {
     pub(crate) ips: Reader<IpClaim>,
     pub(crate) endpoints: Reader<Endpoint>,
     pub(crate) exports: Reader<Export>,
+    pub(crate) alarms: Reader<Alarm>,
     pub(crate) cluster: ClusterName,
     pub(crate) node: NodeName,
 }
@@ -27,6 +34,29 @@ pub(crate) struct Inputs {
 pub(crate) async fn run(inputs: Inputs) {
     let mark = mark(&inputs.node);
     inputs.endpoints.wait_for(Snapshot::is_initialised).await;
+    tokio::join!(delete_written(&inputs, &mark), delete_lacking(&inputs, &mark));
+}
+
+async fn delete_lacking(inputs: &Inputs, mark: &str) {
+    let store_unknown = reflector::store_unknown_alarm::<reflector::IpDecode>(&inputs.cluster);
+    loop {
+        inputs.alarms.wait_for(|alarms| alarms.get(&store_unknown).is_some()).await;
+        runtime::sleep(FOR_READERS).await;
+        let rows = inputs.ips.snapshot();
+        let is_imported = |row: &IpClaim| matches!(row.origin.source, Source::Kvstore | Source::Restored);
+        let of_cluster = rows.by("cluster", inputs.cluster.as_str()).filter(|row| is_imported(row));
+        let of_node = of_cluster.map(|row| &row.entry).filter(|entry| is_marked(entry.texts.metadata(), mark));
+        let gone: Vec<IpEntry> = of_node.filter(|entry| !inputs.is_ours(entry.prefix)).cloned().collect();
+        drop(rows);
+        for entry in gone {
+            if let Err(error) = inputs.write_and_delete(&entry).await {
+                tracing::debug!(prefix = %entry.prefix, error = error.full(), "cannot tell other nodes of a deleted pod yet");
+            }
+        }
+    }
+}
+
+async fn delete_written(inputs: &Inputs, mark: &str) {
     let mut changes = inputs.ips.changes();
     let mut due: BTreeMap<Prefix, Instant> = BTreeMap::new();
     loop {
@@ -38,7 +68,7 @@ pub(crate) async fn run(inputs: Inputs) {
             }
             let prefix = row.entry.prefix;
             match change {
-                Change::Upsert(row) if is_marked(row.entry.texts.metadata(), &mark) && !inputs.is_ours(prefix) => {
+                Change::Upsert(row) if is_marked(row.entry.texts.metadata(), mark) && !inputs.is_ours(prefix) => {
                     due.insert(prefix, now + GRACE);
                 }
                 _ => drop(due.remove(&prefix)),
@@ -48,7 +78,7 @@ pub(crate) async fn run(inputs: Inputs) {
             if inputs.is_ours(prefix) {
                 continue;
             }
-            match inputs.delete(prefix, &mark).await {
+            match inputs.delete(prefix, mark).await {
                 Ok(true) => tracing::info!(%prefix, "removed the address of a deleted pod from the store"),
                 Ok(false) => {}
                 Err(error) => {
@@ -76,6 +106,15 @@ impl Inputs {
         let key: Arc<str> = wire::ip::key(prefix).into();
         self.exports.snapshot().get(&key).is_some()
             || self.endpoints.snapshot().iter().any(|row| row.ips().any(|ip| Prefix::host(ip) == prefix))
+    }
+
+    /// The lease takes the key away also if this process dies, and leaves one that a new pod has got meanwhile.
+    async fn write_and_delete(&self, entry: &IpEntry) -> Result<(), Error> {
+        let key = wire::ip::key(entry.prefix);
+        let lease = self.store.lease_grant(LOCK_LEASE_TTL).await?.id;
+        let is_absent = Compare::Version(key.clone().into(), 0);
+        self.store.txn(Txn::when([is_absent]).then([Op::put(key, wire::ip::encode(entry), Some(lease))])).await?;
+        self.store.lease_revoke(lease).await.map(drop)
     }
 
     /// Deletes the key only if it has not changed since it was read: the address may have moved to another node.
@@ -107,8 +146,9 @@ fn is_marked(metadata: Option<&str>, mark: &str) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kvstore::Event;
     use kvstore::fake::Fake;
-    use model::{IpEntry, IpNames, NumericIdentity};
+    use model::{IpNames, NumericIdentity};
     use statedb::table;
     use tables::Origin;
 
@@ -138,6 +178,7 @@ mod tests {
             ips: ip_rows,
             endpoints: table().1,
             exports: export_rows,
+            alarms: table().1,
             cluster: cluster.clone(),
             node: "n1".parse().unwrap(),
         };
@@ -148,5 +189,55 @@ mod tests {
         }
         assert!(!there(&gone).await);
         assert!(there(&living).await && there(&other).await && there(&nobody).await);
+    }
+
+    /// Regression: after a recovery, a pod that was deleted during the outage stayed a backend until every lost host was removed.
+    #[tokio::test(start_paused = true)]
+    async fn readers_of_a_restored_store_hear_of_own_pods_that_are_gone() {
+        let fake = Fake::new();
+        let ((ips, ip_rows), (exports, export_rows), (alarms, alarm_rows)) = (table(), table(), table());
+        let cluster: ClusterName = "east".parse().unwrap();
+        let keep = |ip: &str, metadata: &str| {
+            let mut entry = IpEntry::new(ip.parse().unwrap(), NumericIdentity::new(65_600));
+            entry.texts = IpNames { metadata, namespace: "", pod_name: "", service_account: "" }.into();
+            let key = wire::ip::key(entry.prefix);
+            ips.upsert(IpClaim { entry, origin: Origin::new(Source::Kvstore, cluster.clone()) });
+            key
+        };
+        let gone = keep("10.1.0.2/32", "cilium-global:default:n1:7");
+        let living = keep("10.1.0.3/32", "cilium-global:default:n1:8");
+        keep("10.1.0.4/32", "cilium-global:default:n10:7");
+        exports.upsert(Export { key: living.into(), value: b"".as_slice().into(), leased: true });
+        let inputs = Inputs {
+            store: Arc::new(fake.clone()),
+            ips: ip_rows,
+            endpoints: table().1,
+            exports: export_rows,
+            alarms: alarm_rows,
+            cluster: cluster.clone(),
+            node: "n1".parse().unwrap(),
+        };
+        let (mut follower, driver) = kvstore::follow(Arc::clone(&inputs.store), "cilium/".to_owned());
+        let deleted_keys = async {
+            let mut deleted = Vec::new();
+            while let Ok(Some(events)) = tokio::time::timeout(FOR_READERS * 2, follower.next()).await {
+                assert_eq!(events, [Event::ListDone], "nothing is written to a store that is known");
+            }
+            alarms.upsert(Alarm::new(reflector::store_unknown_alarm::<reflector::IpDecode>(&cluster), "restored"));
+            runtime::sleep(FOR_READERS + GRACE).await;
+            while let Ok(Some(events)) = tokio::time::timeout(GRACE, follower.next()).await {
+                for event in events {
+                    if let Event::Deleted { key, .. } = event {
+                        deleted.push(key);
+                    }
+                }
+            }
+            deleted
+        };
+        tokio::select! {
+            _ = async { tokio::join!(run(inputs), driver) } => panic!("it ended"),
+            deleted = deleted_keys => assert_eq!(deleted, [gone]),
+        }
+        assert!(fake.range(Range::prefix("cilium/")).await.unwrap().kvs.is_empty());
     }
 }

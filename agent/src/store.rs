@@ -160,6 +160,7 @@ fn publish_own(
         ips: tables.ips.read.clone(),
         endpoints: tables.endpoints.read.clone(),
         exports: tables.exports.read.clone(),
+        alarms: tables.alarms.read.clone(),
         cluster: own.cluster.clone(),
         node: own.name.clone(),
     });
