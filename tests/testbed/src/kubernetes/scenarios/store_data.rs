@@ -43,7 +43,10 @@ pub(super) fn moves_back(stage: &Stage, machines: &mut VecDeque<Node>) -> Result
         Ok(())
     })?;
     machines.iter_mut().try_for_each(|machine| remove(stage, machine))?;
-    stage.east.install(&json!({"store": {"nodeName": "", "nodeSelector": {CHOSEN: null}}}))?;
+    // With --reuse-values, the first null removes the key only from the user's values. Helm keeps a copy among the chart's.
+    for _ in 0..2 {
+        stage.east.install(&json!({"store": {"nodeName": "", "nodeSelector": {CHOSEN: null}}}))?;
+    }
     stage.east.wait_for_rollout("kube-system")
 }
 
