@@ -66,6 +66,32 @@ fn an_evictable_store_tolerates_only_what_its_placer_does() {
     });
 }
 
+/// Regression: the placer started on the revoked node of a member and got no certificate there, so the member never left.
+#[test]
+fn only_the_pods_of_every_node_and_of_members_run_on_a_revoked_one() {
+    const REQUIRED: &str = "nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution";
+    with_helm(|| {
+        let own_terms = [0, 1]
+            .map(|at| format!("operator.affinity.{REQUIRED}.nodeSelectorTerms[{at}].matchExpressions[0].key=own"));
+        let objects = Objects::of(&format!("{MESH},store.users.revokedNodes={{a,b}},{}", own_terms.join(",")));
+        let terms = |kind: &str, name: &str| {
+            let affinity = &objects.get(kind, name)["spec"]["template"]["spec"]["affinity"];
+            let required = REQUIRED.split('.').fold(affinity, |value, key| &value[key]);
+            required["nodeSelectorTerms"].as_array().cloned().unwrap_or_default()
+        };
+        let elsewhere =
+            json!(["a", "b"].map(|node| json!({"key": "metadata.name", "operator": "NotIn", "values": [node]})));
+        for name in ["causeway-store-placer", "clustermesh-apiserver"] {
+            assert_eq!(terms("Deployment", name), [json!({"matchFields": elsewhere})], "{name}");
+        }
+        let both = json!({"matchExpressions": [{"key": "own"}], "matchFields": elsewhere});
+        assert_eq!(terms("Deployment", "causeway-operator"), [both.clone(), both]);
+        for (kind, name) in [("DaemonSet", "causeway"), ("Deployment", "causeway-store")] {
+            assert!(terms(kind, name).iter().all(|term| term["matchFields"].is_null()), "{name}");
+        }
+    });
+}
+
 /// Regression: a backup went to a node that was down, and held up all later ones. The placer stayed on one for five minutes.
 #[test]
 fn neither_backups_nor_the_placer_wait_for_a_node_that_is_down() {

@@ -63,7 +63,9 @@ enableServiceLinks: false
 priorityClassName: {{ $values.priorityClassName | default (last .) }}
 imagePullSecrets: {{ (first .).Values.imagePullSecrets | toJson }}
 nodeSelector: {{ $values.nodeSelector | toJson }}
-affinity: {{ $values.affinity | toJson }}
+{{- /* Pods that could run on any node get no certificate on a revoked one, or would bring keys there. */}}
+{{- $revoked := ternary (first .).Values.store.users.revokedNodes list (eq (last .) "system-cluster-critical") }}
+affinity: {{ include "causeway.affinityAvoiding" (list $values.affinity $revoked) }}
 tolerations:
   - {key: node-role.kubernetes.io/control-plane, operator: Exists}
   - {key: node-role.kubernetes.io/master, operator: Exists}
@@ -74,6 +76,23 @@ tolerations:
   - {key: node.cloudprovider.kubernetes.io/uninitialized, operator: Exists}
   - {key: {{ (first .).Values.agentNotReadyTaintKey | quote }}, operator: Exists}
   {{- include "causeway.items" $values.tolerations | nindent 2 }}
+{{- end }}
+
+{{/* Takes (list AFFINITY NODES), and gives JSON. A requirement on a node's name can have only one value. */}}
+{{- define "causeway.affinityAvoiding" }}
+{{- $affinity := first . }}
+{{- if last . }}
+  {{- $affinity = deepCopy ($affinity | default dict) }}
+  {{- $ofNodes := $affinity.nodeAffinity | default dict }}
+  {{- $terms := ($ofNodes.requiredDuringSchedulingIgnoredDuringExecution).nodeSelectorTerms | default (list dict) }}
+  {{- range $node := last . }}
+    {{- $elsewhere := dict "key" "metadata.name" "operator" "NotIn" "values" (list (toString $node)) }}
+    {{- range $terms }}{{ $_ := set . "matchFields" (append (.matchFields | default list) $elsewhere) }}{{ end }}
+  {{- end }}
+  {{- $_ := set $ofNodes "requiredDuringSchedulingIgnoredDuringExecution" (dict "nodeSelectorTerms" $terms) }}
+  {{- $_ := set $affinity "nodeAffinity" $ofNodes }}
+{{- end }}
+{{- toJson $affinity }}
 {{- end }}
 
 {{/* The annotations of an object that Helm and Argo CD must not delete, as JSON. */}}
