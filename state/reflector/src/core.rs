@@ -330,6 +330,11 @@ impl<D: Decode> Core<D> {
         name.is_some()
     }
 
+    /// Whether the last value of this key said that it is about to be deleted.
+    pub(crate) fn is_delete_announced(&self, key: &[u8]) -> bool {
+        wire::key::name_after(&self.prefix, key).is_some_and(|name| self.announced.contains(name))
+    }
+
     /// Deletes a row of which the store has never told.
     pub(crate) fn delete(&mut self, key: <D::Row as Row>::Key) {
         self.effects.push_back(Effect::Delete(key));

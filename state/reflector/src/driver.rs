@@ -151,7 +151,12 @@ impl<D: Decode> Running<D> {
                     }
                     is_large_batch = self.import.limits.is_some() && events.len() >= MANY;
                     self.count_restored(&mut events, &following);
+                    let lacks_keys = events.iter().any(|event| matches!(event, Event::Relisted { unproven: 1.. }));
                     self.core.handle_events(at, events, &reader.snapshot());
+                    if is_nodes && lacks_keys {
+                        // Nobody writes the key of a removed node again.
+                        following.accept_absence_of(|key| self.core.is_delete_announced(key));
+                    }
                 }
                 version = changed(&mut versions, rested) => {
                     rested = rest_after(self.core.refused_claims());

@@ -168,6 +168,21 @@ async fn the_pods_of_a_removed_node_go_without_waiting_for_other_nodes() {
     .await;
 }
 
+/// Regression: after a second restore, readers waited a lease's time for a node that had been removed after the first.
+#[tokio::test(start_paused = true)]
+async fn nobody_waits_for_a_node_that_was_removed() {
+    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    run(&fake, folder.path(), async |bench| {
+        put_all(bench).await;
+        let removed = wire::node::mark_removed(br#"{"Name":"lost","Cluster":"east","ClusterID":1}"#).unwrap();
+        bench.put("cilium/state/nodes/v1/east/lost", str::from_utf8(&removed).unwrap()).await;
+        check(bench, [1, 1, 1], 0).await;
+        fake.wipe(false);
+        put_all(bench).await;
+    })
+    .await;
+}
+
 /// Other clusters dropped a global Service as soon as the nodes were back.
 #[tokio::test(start_paused = true)]
 async fn a_service_stays_until_the_operator_is_back_too() {
