@@ -73,7 +73,10 @@ fn only_the_pods_of_every_node_and_of_members_run_on_a_revoked_one() {
     with_helm(|| {
         let own_terms = [0, 1]
             .map(|at| format!("operator.affinity.{REQUIRED}.nodeSelectorTerms[{at}].matchExpressions[0].key=own"));
-        let objects = Objects::of(&format!("{MESH},store.users.revokedNodes={{a,b}},{}", own_terms.join(",")));
+        let objects = Objects::of(&format!(
+            "{MESH},store.users.perNode=true,store.users.revokedNodes={{a,b}},{}",
+            own_terms.join(",")
+        ));
         let terms = |kind: &str, name: &str| {
             let affinity = &objects.get(kind, name)["spec"]["template"]["spec"]["affinity"];
             let required = REQUIRED.split('.').fold(affinity, |value, key| &value[key]);
