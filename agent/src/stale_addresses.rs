@@ -195,7 +195,9 @@ mod tests {
     #[tokio::test(start_paused = true)]
     async fn readers_of_a_restored_store_hear_of_own_pods_that_are_gone() {
         let fake = Fake::new();
-        let ((ips, ip_rows), (exports, export_rows), (alarms, alarm_rows)) = (table(), table(), table());
+        let (ips, ip_rows) = table();
+        let (exports, export_rows) = table();
+        let (alarms, alarm_rows) = table();
         let cluster: ClusterName = "east".parse().unwrap();
         let keep = |ip: &str, metadata: &str| {
             let mut entry = IpEntry::new(ip.parse().unwrap(), NumericIdentity::new(65_600));

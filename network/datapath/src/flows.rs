@@ -65,7 +65,8 @@ pub(crate) fn inspect(kernel: &mut Pinned, is_due: bool) -> Result<Inspection, I
             return Ok((None, Vec::new()));
         }
         let now = conntrack::now()?;
-        let (nat, flows) = (nat::collect(kernel, now)?, conntrack::collect(kernel, now)?);
+        let nat = nat::collect(kernel, now)?;
+        let flows = conntrack::collect(kernel, now)?;
         tracing::debug!(live = flows.live, deleted = flows.deleted, "expired flows collected");
         Ok((Some((flows, nat)), crowded(kernel)?))
     });

@@ -82,7 +82,8 @@ async fn rows_stay_until_their_writer_is_back_also_through_a_second_restart() {
 
 #[tokio::test(start_paused = true)]
 async fn a_short_run_at_a_young_store_knows_that_store_too() {
-    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    let fake = Fake::new();
+    let folder = tempfile::tempdir().unwrap();
     run(&fake, folder.path(), async |bench| {
         sleep(Duration::from_secs(1)).await;
         for (key, value) in KEYS.into_iter().cycle().take(30) {
@@ -154,12 +155,14 @@ async fn the_pods_of_a_removed_node_go_without_waiting_for_other_nodes() {
             assert_eq!(bench.ips.1.snapshot().len(), addresses, "after {name}");
         }
     };
-    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    let fake = Fake::new();
+    let folder = tempfile::tempdir().unwrap();
     run(&fake, folder.path(), fill).await;
     fake.wipe(false);
     run(&fake, folder.path(), remove).await;
 
-    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    let fake = Fake::new();
+    let folder = tempfile::tempdir().unwrap();
     run(&fake, folder.path(), async |bench| {
         fill(bench).await;
         fake.wipe(false);
@@ -171,7 +174,8 @@ async fn the_pods_of_a_removed_node_go_without_waiting_for_other_nodes() {
 /// Regression: after a second restore, readers waited a lease's time for a node that had been removed after the first.
 #[tokio::test(start_paused = true)]
 async fn nobody_waits_for_a_node_that_was_removed() {
-    let (fake, folder) = (Fake::new(), tempfile::tempdir().unwrap());
+    let fake = Fake::new();
+    let folder = tempfile::tempdir().unwrap();
     run(&fake, folder.path(), async |bench| {
         put_all(bench).await;
         let removed = wire::node::mark_removed(br#"{"Name":"lost","Cluster":"east","ClusterID":1}"#).unwrap();
