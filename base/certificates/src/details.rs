@@ -84,6 +84,11 @@ impl Details {
         now + self.validity() / 2 >= self.not_after
     }
 
+    /// The same, or it was issued while the clock was ahead, and may not be valid for years.
+    pub fn is_due_or_early(&self, now: SystemTime) -> bool {
+        self.is_due(now) || now < self.not_before
+    }
+
     /// Whether the key of that certificate has signed this one.
     pub fn is_signed_by(&self, authority: &Self) -> bool {
         let (Ok((_, own)), Ok((_, theirs))) =

@@ -71,8 +71,8 @@ impl Upkeep {
 }
 
 impl Pki {
-    /// Replaces the API server's certificate if half of its validity has passed. One of a foreign authority is left alone.
-    /// Returns when to look again.
+    /// Replaces the API server's certificate if half of its validity has passed, or it is not valid yet. One of a foreign
+    /// authority is left alone. Returns when to look again.
     ///
     /// # Errors
     ///
@@ -82,7 +82,7 @@ impl Pki {
         let (authority, present) = (self.server_authority()?, read_pair(files)?.certificate);
         let Some(details) = Details::first(&present) else { return Ok(LOOK) };
         let is_ours = Details::all(authority.certificate()).iter().any(|one| details.is_signed_by(one));
-        if is_ours && (details.is_due(runtime::wall()) || !authority.has_issued(&present)) {
+        if is_ours && (details.is_due_or_early(runtime::wall()) || !authority.has_issued(&present)) {
             write_pair(files, &authority.renew(&present)?)?;
             tracing::info!(file = %files.0.display(), "renewed the API server's certificate");
         }

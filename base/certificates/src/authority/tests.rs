@@ -72,6 +72,7 @@ fn a_renewed_certificate_differs_in_key_and_dates_only() {
     assert_eq!((&*new.common_name, &*new.hosts, &*new.purposes), ("server", &hosts[..], &[Purpose::Server][..]));
     assert!(new.validity() == 20 * DAY && new.public_key != old.public_key);
     assert!(!new.is_due(SystemTime::now() + 9 * DAY) && new.is_due(SystemTime::now() + 11 * DAY));
+    assert!(!new.is_due_or_early(SystemTime::now()) && new.is_due_or_early(new.not_before - DAY));
 }
 
 #[test]

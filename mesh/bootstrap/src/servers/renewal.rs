@@ -59,8 +59,7 @@ fn renew(pki: &Path, now: SystemTime) -> Result<()> {
     let layout = Layout { config: pki.parent().unwrap_or(pki).to_owned(), ..Layout::default() };
     for name in PAIRS {
         let Some(text) = files::read(&layout.pair(name).0)? else { continue };
-        // One that was issued while the clock was ahead would not be valid for years.
-        if Details::first(&text).is_some_and(|details| details.is_due(now) || now < details.not_before) {
+        if Details::first(&text).is_some_and(|details| details.is_due_or_early(now)) {
             Writer::new(&layout).replace_pair(name, &authority(&layout, MEMBERS_CA)?.renew(&text)?)?;
             tracing::info!(name, "renewed a certificate of this server's member");
         }
