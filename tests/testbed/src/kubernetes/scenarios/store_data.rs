@@ -22,6 +22,7 @@ pub(super) fn outlives_its_nodes(stage: &mut Stage) -> Result<String> {
         let status = stage.administrator()?.causeway("status --wait --context east")?;
         ensure!(status.contains("it has 1 of 3 members"), "{status}");
         replace_first(stage, &mut machines, 61).context("the only member")?;
+        revoke_first(stage, &mut machines, 67).context("a revoked node")?;
 
         machines.extend([add_machine(stage, 62)?, add_machine(stage, 63)?]);
         has_voters(&stage.east, &machines)?;
@@ -52,16 +53,31 @@ pub(super) fn moves_back(stage: &Stage, machines: &mut VecDeque<Node>) -> Result
 
 /// As a node pool does it: the machine is gone as soon as the drain has ended.
 fn replace_first(stage: &mut Stage, machines: &mut VecDeque<Node>, number: u8) -> Result<()> {
-    let new = add_machine(stage, number)?;
-    stage.east.kubectl(&format!("wait node/{} --for=condition=Ready --timeout=3m", new.plan.name))?;
-    machines.push_back(new);
-    let mut old = machines.pop_front().context("there is a machine")?;
-    stage.east.wait_for_rollout("kube-system")?;
+    let mut old = add_successor(stage, machines, number)?;
     stage
         .east
         .kubectl(&format!("drain {} --ignore-daemonsets --delete-emptydir-data --timeout=120s", old.plan.name))?;
     remove(stage, &mut old)?;
     has_voters(&stage.east, machines)
+}
+
+/// Regression: the placer started on the revoked node and got no certificate there, so the member never left.
+fn revoke_first(stage: &mut Stage, machines: &mut VecDeque<Node>, number: u8) -> Result<()> {
+    let mut old = add_successor(stage, machines, number)?;
+    stage.east.install(&json!({"store": {"users": {"revokedNodes": [old.plan.name]}}}))?;
+    has_voters(&stage.east, machines)?;
+    remove(stage, &mut old)?;
+    stage.east.install(&json!({"store": {"users": {"revokedNodes": []}}}))?;
+    stage.east.wait_for_rollout("kube-system")
+}
+
+/// Adds a machine, and returns the oldest one.
+fn add_successor(stage: &mut Stage, machines: &mut VecDeque<Node>, number: u8) -> Result<Node> {
+    let new = add_machine(stage, number)?;
+    stage.east.kubectl(&format!("wait node/{} --for=condition=Ready --timeout=3m", new.plan.name))?;
+    machines.push_back(new);
+    stage.east.wait_for_rollout("kube-system")?;
+    machines.pop_front().context("there is a machine")
 }
 
 pub(super) fn remove(stage: &Stage, machine: &mut Node) -> Result<()> {
