@@ -85,8 +85,10 @@ fn the_learner_takes_the_place_of_a_voter_that_leaves(hosts: &Hosts) -> Result<(
     a1.run("systemctl is-active causeway-agent; causeway node list | grep /a1")?;
     a2.run("systemctl start causeway-store")?;
     says(a1, "causeway status || true", |status| status.contains("a2 (learner) is in sync"))?;
+    a1.run("echo 'backup-dir: /var/backups' >>/etc/causeway/store.yaml")?;
     // Regression: after a run that had ended among the last files, the next one waited for the store.
-    a1.fails("mount --bind /etc/causeway/store-admin.yaml{,}; causeway leave")?;
+    let said = a1.fails("mount --bind /etc/causeway/store-admin.yaml{,}; causeway leave")?;
+    ensure!(said.contains("the backups in /var/backups end here"), "{said}");
     a1.run("umount /etc/causeway/store-admin.yaml; causeway leave; test ! -e /etc/causeway/pki")?;
     has_voters(a2, &["a2"])?;
     says(a2, "causeway kvstore get k", |value| value.contains("kept"))

@@ -10,6 +10,7 @@ use bootstrap::{Layout, Membership, Started, files};
 use cli_support::client::call;
 use cli_support::output::print;
 use cli_support::timeout;
+use model::ClusterName;
 use peering::Pki;
 use tokio::net::TcpStream;
 use tokio::time::Instant;
@@ -132,6 +133,18 @@ pub(super) async fn disable(layout: &Layout) -> Result<()> {
         }
         false => "Nothing was changed: `causeway clustermesh enable` did not run here.\n",
     })
+}
+
+/// The clusters that may read this host's API server.
+///
+/// # Errors
+///
+/// When a file cannot be read.
+pub fn readers(layout: &Layout) -> Result<Vec<ClusterName>> {
+    if urls(layout)?.is_none() {
+        return Ok(Vec::new());
+    }
+    Ok(Pki::of(layout).users()?.clusters().into_iter().collect())
 }
 
 /// Stops this host's API server, if it has one, and tells the cluster that nobody reads it.

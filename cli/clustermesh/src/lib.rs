@@ -29,7 +29,7 @@ use std::process::ExitCode;
 use anyhow::{Result, ensure};
 use cli_support::view::View;
 
-pub use self::api_server::{stop_serving, withdraw_readers};
+pub use self::api_server::{readers, stop_serving, withdraw_readers};
 pub use self::status::{block, lines};
 
 #[derive(clap::Args)]

@@ -128,6 +128,8 @@ fn a_server_fails_while_the_api_server_is_down(hosts: &Hosts) -> Result<()> {
     a1.run("causeway token --server | tr ' ' '\\n' | grep -E '^.{65,}$' | head -1 >/mnt/server-token")?;
     a2.run("causeway join 192.168.50.31 $(cat /mnt/server-token) --server")?;
     says(a1, "causeway kvstore get --recursive causeway/v1/alpha/mesh-readers/", |keys| keys.contains("beta"))?;
+    // Regression: it ended the mesh without a word.
+    refused(a1, "causeway leave", "other clusters read alpha through this host (beta")?;
     a1.run("systemctl stop causeway-apiserver")?;
     let still = "can STILL read alpha, because the API server at https://192.168.50.31:12479 does not confirm";
     refused(a2, "causeway clustermesh access --revoke beta", still)?;

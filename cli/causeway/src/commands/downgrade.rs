@@ -22,7 +22,7 @@ use cli_support::output::print;
 use model::{Defaults, Release};
 
 use self::losses::Loss;
-pub(crate) use self::store_files::data_dir;
+pub(crate) use self::store_files::{backup_dir, data_dir};
 use super::host::Host;
 
 /// Turns off what the older release lacks, while this one can still clean up after it. Afterwards, install the older package on

@@ -125,6 +125,9 @@ pub(crate) async fn run(args: &Args) -> Result<ExitCode> {
     if part == (Part::Member { others: 2 }) {
         eprintln!("warning: two servers are left, and the store stops if either fails: add a third");
     }
+    if has_other_servers && let Some(dir) = super::downgrade::backup_dir(&layout) {
+        eprintln!("warning: the backups in {dir} end here: set backup-dir in store.yaml of another server");
+    }
     if member.is_first || layout.store().exists() {
         tokio::task::block_in_place(|| {
             clustermesh_commands::stop_serving(&layout)?;
@@ -165,6 +168,15 @@ fn other_losses(layout: &Layout, member: &Membership, part: Part) -> Result<Vec<
              its hosts"
         )),
         Part::Client | Part::Member { .. } => {}
+    }
+    // A damaged file must not keep --force from working.
+    let readers = clustermesh_commands::readers(layout).unwrap_or_default();
+    if !readers.is_empty() {
+        let readers = Vec::from_iter(readers.iter().map(ToString::to_string)).join(", ");
+        losses.push(format!(
+            "other clusters read {cluster} through this host ({readers}), and would learn of no more changes until another \
+             server runs `causeway clustermesh invite` for each"
+        ));
     }
     // The kernel knows them also while the agent is down.
     let links = Netlink::open()?.links()?;

@@ -67,6 +67,11 @@ pub(crate) fn data_dir(layout: &Layout) -> Result<PathBuf> {
     Ok(named.map_or_else(|| layout.store_data.clone(), PathBuf::from))
 }
 
+pub(crate) fn backup_dir(layout: &Layout) -> Option<String> {
+    let values = MarkedFile::read(&layout.store()).ok()?.values().ok()?;
+    values.get("backup-dir")?.as_str().map(str::to_owned)
+}
+
 /// `store-client.yaml` with the present members. 0.2.0 learns none, and the server through which the host has joined may have left.
 pub(super) fn client_options(layout: &Layout) -> Result<MarkedFile> {
     let mut file = MarkedFile::read(&layout.store_client())?;
