@@ -45,6 +45,14 @@ each, and the pods add their addresses, which clients watch. None of this needs 
     {{- fail (printf "store.peerPort cannot change while the store has several members, which call each other at %v. First upgrade with --set store.members=1,store.peerPort=%v and wait until the other members have left" $port $port) }}
   {{- end }}
 {{- end }}
+{{- /* The first pod goes to any node with the label, before the placer can take that away. */}}
+{{- if .Release.IsInstall }}
+  {{- range $node := .Values.store.users.revokedNodes }}
+    {{- if lookup "v1" "Node" "" $node | dig "metadata" "labels" "causeway/store" "" }}
+      {{- fail (printf "store.users.revokedNodes has %s, which still has the label of a member, and would get the store's keys. To give up its disk, run `kubectl label node %s causeway/store-`. To have it hand its data over, revoke it after the installation" $node $node) }}
+    {{- end }}
+  {{- end }}
+{{- end }}
 {{- if include "causeway.storeAnnounces" . }}
 apiVersion: v1
 kind: ConfigMap

@@ -52,6 +52,12 @@ pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> R
                   bgpControlPlane.secretsNamespace.create=true,bgpControlPlane.secretsNamespace.name=passwords";
     cluster.install(values)?;
     cluster.api.helm(&["uninstall", "causeway"])?;
+    // Regression: the store's first pod brought the keys to a revoked node.
+    let labels = json!({"causeway/store": "true"});
+    cluster.apply(&[json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "former", "labels": labels}})])?;
+    let refusal = cluster.install("store.users.perNode=true,store.users.revokedNodes={former}").err();
+    ensure!(format!("{refusal:?}").contains("still has the label of a member"), "{refusal:?}");
+    cluster.api.delete(&format!("{NODES}/former"))?;
     cluster.install(values)
 }
 

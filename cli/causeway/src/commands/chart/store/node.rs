@@ -37,6 +37,8 @@ pub(super) struct Node {
     pub(super) is_being_removed: bool,
     /// It has a taint for which its kubelet refuses the store's pod.
     pub(super) refuses_pod: bool,
+    /// It is excluded, and must not get the store's keys.
+    pub(super) is_revoked: bool,
 }
 
 /// Which Nodes may have a member
@@ -76,6 +78,7 @@ impl Node {
         zone: None,
         is_being_removed: true,
         refuses_pod: false,
+        is_revoked: false,
     };
 
     pub(super) fn of(object: &Value, selector: &Selector, has_pod: bool) -> Self {
@@ -106,6 +109,7 @@ impl Node {
             zone: labels[ZONE].as_str().map(str::to_owned),
             is_being_removed: is_being_removed(object),
             refuses_pod: selector.only_harmless_taints && taints.iter().any(|taint| taint["effect"] == "NoExecute"),
+            is_revoked,
         }
     }
 

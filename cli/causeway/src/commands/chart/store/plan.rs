@@ -143,7 +143,13 @@ impl Plan<'_> {
     /// disruption budget holds up the next drain, unless the store would stop without it.
     pub(super) fn labelled(&self) -> BTreeSet<&String> {
         let evictable = self.evictable();
-        self.members.keys().filter(|name| !evictable.contains(name)).collect()
+        self.members.keys().filter(|name| !evictable.contains(name) && !self.is_shut_out(name)).collect()
+    }
+
+    /// Whether a member could run here only if a revoked node got the keys anew, as after an older record has come back.
+    fn is_shut_out(&self, name: &str) -> bool {
+        let lacks_keys = |node: &Node| node.is_revoked && node.lacks_label && node.lacks_pod;
+        self.nodes.get(name).is_some_and(lacks_keys) && self.pinned_before != Some(name)
     }
 
     /// The members on leaving nodes that the store can do without, all at once. Those whose pods are gone come first.
@@ -169,7 +175,7 @@ impl Plan<'_> {
         let has_nothing = member.role != Some(Role::Voter) && member.origin != Origin::OwnDisk;
         let is_evicted = node.lacks_pod && self.evictable().iter().any(|evictable| *evictable == name);
         let is_replaced = (is_evicted || (node.is_down && has_nothing)) && self.has_replacement();
-        member.loss.is_some() || self.is_given_up(node) || is_replaced
+        member.loss.is_some() || self.is_given_up(node) || self.is_shut_out(name) || is_replaced
     }
 
     /// Whether the member of this node is to hand its data over.

@@ -32,18 +32,23 @@ struct Staleness {
 }
 
 /// Adds the nodes that may have data but no member, as after an uninstall or beside an older copy of the record: those with the store's
-/// label, and those that a disk names. Their pods then say what they have. A store that works drops them again.
+/// label, and those that a disk names. Their pods then say what they have. A store that works drops them again. A pod brings the store's
+/// keys, so revoked nodes are not asked.
 pub(in super::super) fn with_other_disks(members: &Members, nodes: &Nodes, instance: &str) -> Members {
     // A founder may have been recorded a moment before the others lose their labels.
     let is_founding = members.values().any(|member| member.is_founder() && member.role.is_none());
-    let is_named = |name| members.values().flat_map(|member| &member.disk).any(|disk| disk.others.contains(name));
-    let others = nodes.iter().filter(|(name, node)| may_have_data(node) || is_named(*name));
+    let others =
+        nodes.iter().filter(|(name, node)| !node.is_revoked && (may_have_data(node) || is_named(name, members)));
     let others: Vec<&String> = others.map(|(name, _)| name).filter(|name| !members.contains_key(*name)).collect();
     if is_founding || members.len() + others.len() < 2 {
         return members.clone();
     }
     let asked = Member { instance: instance.to_owned(), loss: Some(Loss::Mismatch), ..Member::default() };
     members.clone().into_iter().chain(others.into_iter().map(|name| (name.clone(), asked.clone()))).collect()
+}
+
+fn is_named(node: &str, members: &Members) -> bool {
+    members.values().flat_map(|member| &member.disk).flat_map(|disk| &disk.others).any(|other| other == node)
 }
 
 /// By its labels. A member that must leave hands its data over, if its node runs.
@@ -76,12 +81,21 @@ impl Plan<'_> {
         match (self.members.get(name), self.pinned_before) {
             (Some(member), _) => {
                 let has_run = member.role.is_some() || member.origin == Origin::OwnDisk || member.loss.is_some();
-                has_run && member.loss != Some(Loss::Data) && !self.is_given_up(node)
+                has_run && member.loss != Some(Loss::Data) && !self.is_given_up(node) && !self.is_shut_out(name)
             }
             (None, _) if !self.members.is_empty() => false,
             (None, Some(pinned)) => pinned == name && !node.has_learner && !is_given_up(node),
-            (None, None) => may_have_data(node),
+            (None, None) => may_have_data(node) && !node.is_revoked,
         }
+    }
+
+    /// The revoked nodes that may have data, of which a founding knows nothing.
+    pub(super) fn unasked(&self) -> Vec<&str> {
+        let is_unasked = |name: &str, node: &Node| match self.members.contains_key(name) {
+            true => self.is_shut_out(name),
+            false => node.is_revoked && (may_have_data(node) || is_named(name, self.members)),
+        };
+        self.nodes.iter().filter(|(name, node)| is_unasked(name, node)).map(|(name, _)| name.as_str()).collect()
     }
 
     /// A disk is passed over only beside a majority, which has each acknowledged write; that of a running node only after a long time.

@@ -47,8 +47,14 @@ impl Plan<'_> {
         let was_learner = self.members.get(node).is_some_and(|member| !member.is_voter());
         let has_heard_voter =
             self.members.iter().any(|(name, member)| member.is_voter() && self.disk_of(name).is_some());
+        let had_data = voters > 0 || self.members.values().any(|member| member.origin == Origin::OwnDisk);
+        let unasked = self.unasked();
+        let revoked = unasked.join(" and ");
         match origin {
-            Origin::Nothing if voters > 0 => Some(match self.given_up() {
+            Origin::Nothing if !unasked.is_empty() => Some(format!(
+                "the store began empty, because it takes no data from a revoked node. It may be in /var/lib/causeway-store on {revoked}"
+            )),
+            Origin::Nothing if had_data => Some(match self.given_up() {
                 Some(silent) => format!(
                     "the store began empty, because the member on {silent} did not hand its data over. That is in \
                      /var/lib/causeway-store there"
@@ -62,6 +68,10 @@ impl Plan<'_> {
                     "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
                 ))
             }
+            Origin::OwnDisk if !unasked.is_empty() && heard <= unasked.len() => Some(format!(
+                "the store went on from the disk of {node}, and takes no data from a revoked node: later writes may be in \
+                 /var/lib/causeway-store on {revoked}"
+            )),
             Origin::Nothing | Origin::OwnDisk | Origin::OtherMembers => None,
         }
     }

@@ -36,9 +36,10 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let has_pod = role.is_some() && !has("drained") && !has("evicted");
             all.insert(name.to_owned(), Node::of(&object, &selector, has_pod));
         }
-        if role.is_some() || has("founding") {
+        if role.is_some() || has("founding") || has("resuming") {
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
+            let origin = if has("resuming") { Origin::OwnDisk } else { origin };
             let snapshot = has("restored").then_some(Snapshot::InPlace);
             members.insert(
                 name.to_owned(),
@@ -275,6 +276,27 @@ fn a_revoked_node_gets_no_member_and_loses_the_one_that_it_has() {
     ]);
 }
 
+/// Regression: an older disk that named a revoked node brought it the label, and so the keys.
+#[test]
+fn no_old_disk_label_or_record_brings_a_revoked_node_the_keys() {
+    for (nodes, next, labelled) in [
+        ("a voter readdressed names-d #5, b voter, c voter, d revoked", "bc", "abc"),
+        ("a labelled #5, b labelled #5, d labelled revoked #9", "a=", "ab"),
+        ("a, d labelled revoked", "a!", ""),
+        ("a labelled #5, d voter revoked evicted", "a=", "a"),
+        ("a voter, b voter, d voter revoked evicted", "ab", "ab"),
+        // These still have the keys, and hand their data over.
+        ("a, d voter revoked evicted labelled", "a+d", "d"),
+        ("a, d pinned revoked", "d=", ""),
+    ] {
+        assert_eq!(step(3, nodes), (next.to_owned(), labelled.to_owned()), "{nodes}");
+    }
+    let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
+    assert!(loss("a, d labelled revoked").unwrap().contains("began empty, because it takes no data from a revoked"));
+    assert!(loss("a voter readdressed names-d #5, d revoked").unwrap().ends_with("causeway-store on d"));
+    assert_eq!(loss("a labelled #5, b labelled #5, d labelled revoked"), None);
+}
+
 #[test]
 fn an_autoscaler_takes_a_node_without_a_cordon() {
     check(&[
@@ -356,6 +378,7 @@ fn no_voter_leaves_before_another_node_has_the_data() {
 fn a_founding_that_may_lose_writes_is_told() {
     let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
     assert!(loss("a voter deleted, b").unwrap().contains("began empty"));
+    assert!(loss("a resuming wiped, b").unwrap().contains("began empty"));
     assert!(loss("a voter #5, b voter deleted, c voter wiped").unwrap().contains("the disk of a"));
     assert!(loss("a voter deleted, b learner #5").unwrap().contains("the disk of b"));
     for harmless in
