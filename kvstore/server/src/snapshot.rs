@@ -26,7 +26,7 @@ pub use changes::Changes;
 use source::{Checksum, Source};
 
 /// Index and term at which a restored member's log starts. The restored member shares no log with the lost one.
-const FIRST: (u64, u64) = (1, 1);
+pub(crate) const FIRST: (u64, u64) = (1, 1);
 
 /// Contents of a snapshot. For an etcd database these are the values that `etcdutl snapshot status` prints.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -15,7 +15,7 @@ use crate::{
     },
     disk::{self, CheckpointWriter, DataDir, DiskError, Identity, SharedFiles, Wal, WalOptions},
     identity::random_id,
-    snapshot::Changes,
+    snapshot::{Changes, FIRST},
 };
 
 /// A recovered member, ready to run.
@@ -59,6 +59,8 @@ pub struct StoredMember {
     pub is_removed: bool,
     /// It would lead without any other member.
     pub is_only_voter: bool,
+    /// A snapshot has been restored here, and no member has run on it.
+    pub is_just_restored: bool,
 }
 
 /// Why a data directory cannot be used.
@@ -200,6 +202,8 @@ pub fn inspect(data_dir: &Path) -> Result<StoredMember, RecoverError> {
         peer_urls: state.members.rows.iter().flat_map(|member| member.peer_urls.clone()).collect(),
         is_only_voter: state.members.voters().all(|voter| voter == state.member),
         is_removed: state.members.removed.contains(&state.member),
+        // The first entry of any other log is empty.
+        is_just_restored: (state.applied, state.applied_term) == FIRST && state.store.revision() > 1,
     })
 }
 

@@ -10,6 +10,7 @@
 
 mod back_up;
 mod candidates;
+mod data_dir;
 mod disk;
 mod hand_over;
 mod membership;

@@ -35,11 +35,12 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
     restore(bytes)?;
     is_restored(before).context("in the pod")?;
 
-    // Regression: the restored member was a second store behind the same addresses.
+    // Regression: the restored member was a second store behind the same addresses. On a new disk, the snapshot was set aside.
     a.kvstore("set --key later --value lost")?;
     let before = members(cluster)?;
     pods[2].clear();
     std::fs::remove_dir_all(c.data())?;
+    std::fs::remove_file(c.data().with_extension("instance"))?;
     c.causeway(&format!("kvstore snapshot restore {snapshot} --data-dir={DATA}"))?;
     pods[2] = c.start_store()?;
     is_restored(before).context("by hand")

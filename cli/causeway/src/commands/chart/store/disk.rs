@@ -39,6 +39,10 @@ pub(super) fn is_alone(data: &Path) -> bool {
     kvstore_server::inspect(data).is_ok_and(|stored| stored.other_members.is_empty())
 }
 
+pub(super) fn is_just_restored(data: &Path) -> bool {
+    kvstore_server::inspect(data).is_ok_and(|stored| stored.is_just_restored)
+}
+
 pub(super) fn is_only_voter(data: &Path) -> bool {
     kvstore_server::inspect(data).is_ok_and(|stored| stored.is_only_voter)
 }

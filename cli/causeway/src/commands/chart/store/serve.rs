@@ -1,26 +1,22 @@
 //! `causeway chart serve-store`: runs the member that the record has for this node, for as long as it has it.
 
 use std::net::IpAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::process::ExitCode;
 use std::time::Duration;
 use std::{fs, pin::pin};
 
 use anyhow::{Context, Result, bail};
-use bootstrap::files;
 use k8s::Connection;
-use kvstore_server::RecoverError;
-use kvstore_server::snapshot::Changes;
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
 use super::membership::url;
-use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
+use super::record::{Loss, Members, Record, Role, Snapshot};
 use super::standing::{Data, Standing};
-use super::{disk, own_address, restore};
+use super::{data_dir, disk, own_address};
 use crate::commands::chart::Object;
-use crate::commands::cluster_snapshot::{reserve, stale_state_of_member, stored_cluster, stored_identities};
 
 /// The time between two looks at the record.
 const EVERY: Duration = Duration::from_secs(1);
@@ -89,7 +85,7 @@ impl Serve {
 
     fn resume(&self) -> Option<Start> {
         let address = fs::read_to_string(&self.address_file).ok()?.parse().ok().filter(own_address::is_local)?;
-        let instance = fs::read_to_string(self.instance_file()).ok()?;
+        let instance = fs::read_to_string(data_dir::instance_file(&self.data_dir)).ok()?;
         let has_run: u64 = fs::read_to_string(self.member_file()).ok()?.parse().ok()?;
         let is_same = kvstore_server::stored_member_id(&self.data_dir).ok()? == has_run;
         (is_same && kvstore_server::has_member(&self.data_dir).ok()?).then_some(Start {
@@ -125,22 +121,21 @@ impl Serve {
     async fn prepare(&self, connection: &Connection, is_damaged: bool) -> Result<Start> {
         let record = self.read(connection).await?;
         let mut members = record.members.clone();
-        let has_others = members.len() > 1;
         let own = members.get_mut(&self.node_name).context("the placer has no member for this node")?;
         let address = match own.address.filter(own_address::is_local) {
             Some(address) => address,
             None => own_address::find(connection, &self.node_name).await?,
         };
-        let data = match tokio::task::block_in_place(|| self.data(own, is_damaged))? {
+        let data = match tokio::task::block_in_place(|| data_dir::compare(&self.data_dir, own, is_damaged))? {
             Data::Own if own.loss.is_none() && self.is_outgrown(&record.members) => Data::Outgrown,
             data => data,
         };
-        match Standing::of(own, data, address, has_others) {
-            Standing::ReplacesOthers => own.snapshot = Some(Snapshot::InPlace),
+        match Standing::of(own, data, address) {
+            Standing::ReplacesStore => own.snapshot = Some(Snapshot::InPlace),
             Standing::Lost => disk::report(&self.data_dir, own).await,
             Standing::Runs => {
                 if data == Data::Earlier {
-                    self.take_disk(own)?;
+                    data_dir::take(&self.data_dir, own)?;
                 }
                 own.address = Some(address);
             }
@@ -149,7 +144,7 @@ impl Serve {
         record.write(connection, &members).await?;
         match own.loss {
             _ if own.snapshot == Some(Snapshot::InPlace) => {
-                bail!("a snapshot was restored here, so the placer must make the other members start from it")
+                bail!("a snapshot was restored here, so the placer must found the store anew with it")
             }
             Some(Loss::Data) => bail!("this member's data is gone, so the placer must replace it"),
             Some(Loss::Mismatch) => bail!(
@@ -161,67 +156,10 @@ impl Serve {
         Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
     }
 
-    /// Damage is for the store to find, so `is_damaged` is what its last run has shown.
-    fn data(&self, recorded: &Member, is_damaged: bool) -> Result<Data> {
-        let dir = &self.data_dir;
-        if files::read(&self.instance_file())?.is_none_or(|instance| instance != recorded.instance) {
-            return Ok(Data::Earlier);
-        }
-        if !kvstore_server::has_member(dir)? {
-            return Ok(if kvstore_server::is_retired(dir) { Data::Retired } else { Data::Missing });
-        }
-        if is_damaged {
-            return Ok(Data::Damaged);
-        }
-        let is_another = |id| kvstore_server::stored_member_id(dir).is_ok_and(|stored| stored != id);
-        if !recorded.id.is_some_and(is_another) {
-            return Ok(Data::Own);
-        }
-        // A restore makes a member that is alone.
-        let is_restored =
-            recorded.snapshot == Some(Snapshot::InPlace) || (recorded.loss.is_none() && disk::is_alone(dir));
-        Ok(if is_restored { Data::Restored } else { Data::Foreign })
-    }
-
     fn is_outgrown(&self, members: &Members) -> bool {
         let mut others = members.iter().filter(|(node, _)| **node != self.node_name);
         others.any(|(_, other)| other.role == Some(Role::Voter))
             && tokio::task::block_in_place(|| disk::is_only_voter(&self.data_dir))
-    }
-
-    /// Leaves in the data directory only what a new member may start from.
-    fn take_disk(&self, own: &Member) -> Result<()> {
-        let (data, aside) = (&self.data_dir, self.data_dir.with_extension("before-move"));
-        let staged = restore::staged(data);
-        // Once it is moved, a run that was cut short finds it as the node's own data.
-        let takes_staged = own.snapshot == Some(Snapshot::Accepted) && staged.exists();
-        let may_keep = own.origin == Origin::OwnDisk && !takes_staged;
-        let keeps =
-            may_keep && go_on_alone(data, &own.replaces).with_context(|| format!("go on from {}", data.display()))?;
-        if !keeps && data.exists() {
-            eprintln!(
-                "warning: the data in {} is of an earlier member, so it moves to {}",
-                data.display(),
-                aside.display()
-            );
-            files::remove(&aside)?;
-            fs::rename(data, &aside).with_context(|| format!("set {} aside", data.display()))?;
-        }
-        if takes_staged {
-            // Members that do not hear of the restore from the API server then stop when they call this one.
-            let mut replaced = kvstore_server::inspect(&aside).map(|stored| stored.cluster_ids).unwrap_or_default();
-            replaced.extend(&own.replaces);
-            // Pods that run have the identities of the replaced data.
-            let reservation = stored_cluster(&aside).map(|cluster| {
-                let numbers = [&staged, &aside].into_iter().flat_map(|dir| stored_identities(dir, &cluster));
-                reserve(&cluster, &numbers.collect())
-            });
-            let changes = Changes { added: reservation.into_iter().collect(), ..Changes::default() };
-            kvstore_server::force_new_cluster(&staged, &replaced, &changes)
-                .context("name the store that the snapshot replaces")?;
-            fs::rename(&staged, data).with_context(|| format!("put {} in place", staged.display()))?;
-        }
-        files::write(&self.instance_file(), &own.instance, files::PRIVATE)
     }
 
     fn peers(&self, members: &Members) -> String {
@@ -268,11 +206,6 @@ impl Serve {
     fn member_file(&self) -> PathBuf {
         self.address_file.with_extension("member")
     }
-
-    /// Beside the data, so that it stays when a snapshot is restored.
-    fn instance_file(&self) -> PathBuf {
-        self.data_dir.with_extension("instance")
-    }
 }
 
 async fn stop(mut store: Child) -> Result<ExitCode> {
@@ -280,18 +213,4 @@ async fn stop(mut store: Child) -> Result<ExitCode> {
         kill(Pid::from_raw(pid.try_into()?), Signal::SIGTERM).context("stop the store")?;
     }
     Ok(if store.wait().await?.success() { ExitCode::SUCCESS } else { ExitCode::FAILURE })
-}
-
-/// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.
-fn go_on_alone(data: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
-    match kvstore_server::inspect(data) {
-        Err(RecoverError::NothingToKeep) => Ok(false),
-        Ok(stored) if stored.is_removed => Ok(false),
-        stored => {
-            stored?;
-            let stale = |cluster| stale_state_of_member(&cluster, &stored_identities(data, &cluster));
-            let changes = stored_cluster(data).map(stale).unwrap_or_default();
-            kvstore_server::force_new_cluster(data, replaced, &changes).map(|()| true)
-        }
-    }
 }

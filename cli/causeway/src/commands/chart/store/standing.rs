@@ -27,19 +27,19 @@ pub(super) enum Standing {
     Runs,
     /// The placer must replace the member, or go on from its disk.
     Lost,
-    /// The placer must make the other members start from this one.
-    ReplacesOthers,
+    /// The placer must found the store anew with this member.
+    ReplacesStore,
 }
 
 impl Standing {
-    pub(super) fn of(recorded: &Member, data: Data, address: IpAddr, has_others: bool) -> Self {
+    pub(super) fn of(recorded: &Member, data: Data, address: IpAddr) -> Self {
         let has_moved = recorded.id.is_some() && recorded.address != Some(address);
         match data {
-            Data::Restored if has_others => Self::ReplacesOthers,
+            Data::Restored => Self::ReplacesStore,
             _ if has_moved || recorded.loss.is_some() => Self::Lost,
             Data::Retired | Data::Damaged | Data::Outgrown | Data::Foreign => Self::Lost,
             Data::Earlier | Data::Missing if recorded.role.is_some() => Self::Lost,
-            Data::Earlier | Data::Missing | Data::Own | Data::Restored => Self::Runs,
+            Data::Earlier | Data::Missing | Data::Own => Self::Runs,
         }
     }
 }
@@ -55,22 +55,22 @@ mod tests {
         let new = Member::default();
         let voter = Member { id: Some(1), role: Some(Role::Voter), address: Some(here), ..Member::default() };
         let lost = Member { loss: Some(Loss::Mismatch), ..voter.clone() };
-        for (member, data, address, has_others, expected) in [
-            (&new, Data::Earlier, here, true, Standing::Runs),
-            (&new, Data::Missing, here, true, Standing::Runs),
-            (&new, Data::Retired, here, true, Standing::Lost),
-            (&voter, Data::Own, here, true, Standing::Runs),
-            (&voter, Data::Own, there, true, Standing::Lost),
-            (&voter, Data::Earlier, here, true, Standing::Lost),
-            (&voter, Data::Missing, here, false, Standing::Lost),
-            (&voter, Data::Damaged, here, true, Standing::Lost),
-            (&voter, Data::Outgrown, here, true, Standing::Lost),
-            (&voter, Data::Foreign, here, true, Standing::Lost),
-            (&voter, Data::Restored, there, true, Standing::ReplacesOthers),
-            (&voter, Data::Restored, here, false, Standing::Runs),
-            (&lost, Data::Own, here, true, Standing::Lost),
+        for (member, data, address, expected) in [
+            (&new, Data::Earlier, here, Standing::Runs),
+            (&new, Data::Missing, here, Standing::Runs),
+            (&new, Data::Retired, here, Standing::Lost),
+            (&voter, Data::Own, here, Standing::Runs),
+            (&voter, Data::Own, there, Standing::Lost),
+            (&voter, Data::Earlier, here, Standing::Lost),
+            (&voter, Data::Missing, here, Standing::Lost),
+            (&voter, Data::Damaged, here, Standing::Lost),
+            (&voter, Data::Outgrown, here, Standing::Lost),
+            (&voter, Data::Foreign, here, Standing::Lost),
+            (&voter, Data::Restored, there, Standing::ReplacesStore),
+            (&voter, Data::Restored, here, Standing::ReplacesStore),
+            (&lost, Data::Own, here, Standing::Lost),
         ] {
-            assert_eq!(Standing::of(member, data, address, has_others), expected, "{member:?} with {data:?}");
+            assert_eq!(Standing::of(member, data, address), expected, "{member:?} with {data:?}");
         }
     }
 }
