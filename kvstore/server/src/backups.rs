@@ -79,11 +79,12 @@ impl BackupDir {
         saved(&self.path).ok()?.into_iter().filter_map(age).min()
     }
 
-    /// A file for the next snapshot.
+    /// A file for the next snapshot. Snapshots beyond a number that has been lowered go first, since they may fill the disk.
     ///
     /// # Errors
     /// When the directory cannot be written to.
     pub fn begin(&self) -> std::io::Result<PrivateFile> {
+        self.prune(&self.path_at_present(i64::MAX))?;
         PrivateFile::create_in(&self.path)
     }
 
@@ -93,11 +94,15 @@ impl BackupDir {
     /// When the snapshot is not whole, or the disk fails.
     pub fn finish(&self, file: PrivateFile) -> std::io::Result<PathBuf> {
         let summary = snapshot::summary(file.path()).map_err(std::io::Error::other)?;
-        let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
-        let path = self.path.join(format!("{PREFIX}{taken:014}-{}{SUFFIX}", summary.revision));
+        let path = self.path_at_present(summary.revision);
         file.keep(&path)?;
         self.prune(&path)?;
         Ok(path)
+    }
+
+    fn path_at_present(&self, revision: i64) -> PathBuf {
+        let taken = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        self.path.join(format!("{PREFIX}{taken:014}-{revision}{SUFFIX}"))
     }
 
     fn take(&self, handle: &Handle) -> std::io::Result<PathBuf> {
@@ -185,6 +190,19 @@ mod tests {
         };
         assert_eq!(save(&[400, 500, 1, 17, 19, 30]), [500, 19, 30]);
         assert_eq!(save(&[600, 700, 800]), [700, 800]);
+    }
+
+    /// Regression: a full disk stayed full after the number was lowered, because only a new snapshot removed any.
+    #[test]
+    fn a_lower_number_makes_room_before_the_next_snapshot() {
+        let dir = tempfile::tempdir().unwrap();
+        let backups = BackupDir { path: dir.path().to_owned(), keep: 2 };
+        let path = |time: u8| backups.path.join(format!("snapshot-{time:014}-5.db"));
+        (1..=4).for_each(|time| fs::write(path(time), "").unwrap());
+        for _failure in 0..2 {
+            drop(backups.begin().unwrap());
+            assert_eq!([1, 2, 3, 4].map(|time| path(time).exists()), [false, false, true, true]);
+        }
     }
 
     /// Regression: after the clock had been ahead, each new snapshot was removed at once.
