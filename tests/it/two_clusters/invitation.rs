@@ -130,6 +130,10 @@ fn a_server_fails_while_the_api_server_is_down(hosts: &Hosts) -> Result<()> {
     says(a1, "causeway kvstore get --recursive causeway/v1/alpha/mesh-readers/", |keys| keys.contains("beta"))?;
     // Regression: it ended the mesh without a word.
     refused(a1, "causeway leave", "other clusters read alpha through this host (beta")?;
+    let users = "/etc/causeway/apiserver-users.yaml";
+    let damaged =
+        format!("cp {users} /mnt/users; echo '{{' >{users}; trap 'cp /mnt/users {users}' EXIT; causeway leave");
+    refused(a1, &damaged, "their list cannot be read")?;
     a1.run("systemctl stop causeway-apiserver")?;
     let still = "can STILL read alpha, because the API server at https://192.168.50.31:12479 does not confirm";
     refused(a2, "causeway clustermesh access --revoke beta", still)?;

@@ -36,7 +36,7 @@ const LAST_COPY: &str =
 /// its pods. Manifests, and the options in agent.yaml and operator.yaml, stay.
 #[derive(clap::Args)]
 pub(crate) struct Args {
-    /// Leave although that loses pods, writes or the whole cluster; without it, the command lists what would be lost
+    /// Leave although that loses pods, writes, the mesh or the whole cluster; without it, the command lists what would be lost
     #[arg(long, short)]
     force: bool,
 }
@@ -169,10 +169,12 @@ fn other_losses(layout: &Layout, member: &Membership, part: Part) -> Result<Vec<
         )),
         Part::Client | Part::Member { .. } => {}
     }
-    // A damaged file must not keep --force from working.
-    let readers = clustermesh_commands::readers(layout).unwrap_or_default();
+    let readers = match clustermesh_commands::readers(layout) {
+        Ok(readers) => Vec::from_iter(readers.iter().map(ToString::to_string)).join(", "),
+        // A damaged file must not keep --force from working.
+        Err(error) => format!("their list cannot be read: {error:#}"),
+    };
     if !readers.is_empty() {
-        let readers = Vec::from_iter(readers.iter().map(ToString::to_string)).join(", ");
         losses.push(format!(
             "other clusters read {cluster} through this host ({readers}), and would learn of no more changes until another \
              server runs `causeway clustermesh invite` for each"
