@@ -8,7 +8,7 @@ mod revocations;
 
 use std::path::PathBuf;
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use certificates::Details;
@@ -78,11 +78,15 @@ impl Pki {
     ///
     /// When a file cannot be read or written.
     pub fn renew_server_certificate(&self, files: &(PathBuf, PathBuf)) -> Result<Duration> {
+        self.renew_server_certificate_at(runtime::wall(), files)
+    }
+
+    fn renew_server_certificate_at(&self, now: SystemTime, files: &(PathBuf, PathBuf)) -> Result<Duration> {
         let _turn = self.lock()?;
         let (authority, present) = (self.server_authority()?, read_pair(files)?.certificate);
         let Some(details) = Details::first(&present) else { return Ok(LOOK) };
         let is_ours = Details::all(authority.certificate()).iter().any(|one| details.is_signed_by(one));
-        if is_ours && (details.is_due_or_early(runtime::wall()) || !authority.has_issued(&present)) {
+        if is_ours && (details.is_due_or_early(now) || !authority.has_issued(&present)) {
             write_pair(files, &authority.renew(&present)?)?;
             tracing::info!(file = %files.0.display(), "renewed the API server's certificate");
         }
@@ -93,4 +97,30 @@ impl Pki {
 /// The time between two looks at a certificate: several of them fall into the second half of its validity.
 fn pause_for(certificate: &Details) -> Duration {
     (certificate.validity() / 10).clamp(Duration::from_secs(1), LOOK)
+}
+
+#[cfg(test)]
+mod tests {
+    use certificates::Purpose;
+    use certificates::authority::Authority;
+
+    use super::*;
+
+    /// Regression: one that had been issued while the clock was years ahead stayed.
+    #[test]
+    fn a_certificate_that_is_not_valid_yet_is_renewed() {
+        let folder = tempfile::tempdir().unwrap();
+        let pki = Pki { directory: folder.path().to_owned(), users: folder.path().join("users") };
+        let (authority, made) = Authority::create("ca").unwrap();
+        write_pair(&pki.pair("ca"), &made).unwrap();
+        let files = pki.pair("server");
+        let issued = authority.issue("server", &[], Purpose::Server).unwrap();
+        write_pair(&files, &issued).unwrap();
+        let is_kept_at = |now| {
+            pki.renew_server_certificate_at(now, &files).unwrap();
+            read_pair(&files).unwrap().certificate == issued.certificate
+        };
+        assert!(is_kept_at(runtime::wall()));
+        assert!(!is_kept_at(SystemTime::UNIX_EPOCH));
+    }
 }
