@@ -38,9 +38,8 @@ pub(super) fn compare(dir: &Path, recorded: &Member, is_damaged: bool) -> Result
     if !is_of_another {
         return Ok(Data::Own);
     }
-    // A restore makes a member that is alone.
-    let is_restored = recorded.snapshot == Some(Snapshot::InPlace) || (recorded.loss.is_none() && disk::is_alone(dir));
-    Ok(if is_restored { Data::Restored } else { Data::Foreign })
+    // Other data that has run may be an old copy, also if it is alone.
+    Ok(if recorded.snapshot == Some(Snapshot::InPlace) { Data::Restored } else { Data::Foreign })
 }
 
 /// Leaves in the directory only what a new member may start from. A founder without the data that it was chosen for gets a loss, so
@@ -126,7 +125,7 @@ mod tests {
 
     /// Regression: on a new disk it counted as an earlier member's data, and was set aside.
     #[test]
-    fn a_restored_snapshot_is_told_from_old_data_without_the_instance_file() {
+    fn a_restored_snapshot_is_told_from_old_data() {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("data");
         let voter = Member { instance: "old".to_owned(), id: Some(1), role: Some(Role::Voter), ..Member::default() };
@@ -138,6 +137,9 @@ mod tests {
         assert_eq!([&voter, &wiped, &joining].map(found), [Data::Restored, Data::Restored, Data::Earlier]);
         take(&dir, &mut founder()).unwrap();
         assert_eq!(found(&voter), Data::Earlier, "it has been a member's since");
+        // Regression: such a copy of an earlier only member took the place of a store that worked.
+        fs::write(instance_file(&dir), &voter.instance).unwrap();
+        assert_eq!(found(&voter), Data::Foreign);
     }
 
     /// Regression: if the record named no store to replace, the snapshot's identities stayed, and none was reserved.

@@ -35,10 +35,6 @@ pub(super) async fn report(data: &Path, own: &mut Member) {
     }
 }
 
-pub(super) fn is_alone(data: &Path) -> bool {
-    kvstore_server::inspect(data).is_ok_and(|stored| stored.other_members.is_empty())
-}
-
 pub(super) fn is_just_restored(data: &Path) -> bool {
     kvstore_server::inspect(data).is_ok_and(|stored| stored.is_just_restored)
 }
@@ -52,7 +48,7 @@ pub(super) fn is_damaged(data: &Path) -> bool {
 }
 
 fn described(stored: StoredMember, has_own_writes: bool) -> Disk {
-    let StoredMember { cluster_ids: mut replaces, revision, other_members: mut others, .. } = stored;
+    let StoredMember { cluster_ids: mut replaces, revision, other_members: mut others, is_just_restored, .. } = stored;
     others.retain(|name| !name.is_empty());
-    Disk { store_id: replaces.pop().unwrap_or_default(), replaces, revision, others, has_own_writes }
+    Disk { store_id: replaces.pop().unwrap_or_default(), replaces, revision, others, has_own_writes, is_just_restored }
 }

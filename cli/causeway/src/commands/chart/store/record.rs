@@ -33,7 +33,7 @@ pub(super) struct Member {
     /// The ID of its store, once it has been seen running. 0.3.0 recorded none.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) store_id: Option<u64>,
-    /// For a founder with a snapshot: the stores whose place it takes. The snapshot may be older than they are.
+    /// For a founder: the stores whose place it takes. Its snapshot or disk may be older than they are.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(super) replaces: Vec<u64>,
     /// `None` until it has been seen running.
@@ -64,6 +64,9 @@ pub(super) struct Disk {
     /// It has acknowledged writes that the other members have forgotten.
     #[serde(default)]
     pub(super) has_own_writes: bool,
+    /// Somebody has restored a snapshot on it, on which no member has run.
+    #[serde(default)]
+    pub(super) is_just_restored: bool,
 }
 
 /// A snapshot that has been restored on a member's node.

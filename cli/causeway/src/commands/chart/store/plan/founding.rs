@@ -4,6 +4,7 @@
 //! has the latest writes.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use super::super::node::{Node, Nodes};
 use super::super::record::{Disk, Loss, Member, Members, Origin};
@@ -23,6 +24,8 @@ pub(in super::super) enum NoFounder {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct Staleness {
     is_unheard: bool,
+    /// A snapshot that somebody has restored wins however old it is.
+    has_run: bool,
     /// Another disk's store has taken the place of this one's.
     is_replaced: bool,
     is_of_stopped_store: bool,
@@ -71,10 +74,23 @@ impl Plan<'_> {
             .min_by_key(|(name, node)| (self.staleness(name), node.is_down, lacks_vote(name), *node));
         let others = self.nodes.iter().filter(|(_, node)| !node.is_excluded && !node.is_down);
         let founder = match survivor {
-            Some((name, _)) => self.new_member(name, Origin::OwnDisk),
+            Some((name, _)) => {
+                let (name, founder) = self.new_member(name, Origin::OwnDisk);
+                let replaces = self.stores_unknown_to(&name);
+                (name, Member { replaces, ..founder })
+            }
             None => self.new_member(others.min_by_key(|(_, node)| *node).ok_or(NoFounder::NoNode)?.0, Origin::Nothing),
         };
         Ok([founder].into())
+    }
+
+    /// The stores of the record and of other disks that this node's data neither belongs to nor has replaced. They may be later ones.
+    pub(super) fn stores_unknown_to(&self, name: &str) -> Vec<u64> {
+        let Some(own) = self.members.get(name).and_then(|member| member.disk.as_ref()) else { return Vec::new() };
+        let recorded = self.members.values().filter_map(|member| member.store_id);
+        let on_disks = self.members.keys().filter_map(|other| Some(self.disk_of(other)?.store_id));
+        let is_unknown = |id: &u64| *id != own.store_id && !own.replaces.contains(id);
+        recorded.chain(on_disks).filter(is_unknown).collect::<BTreeSet<_>>().into_iter().collect()
     }
 
     fn has_data(&self, name: &str, node: &Node) -> bool {
@@ -118,6 +134,7 @@ impl Plan<'_> {
         let mut reported = self.members.values().flat_map(|member| &member.disk);
         Staleness {
             is_unheard: disk.is_none(),
+            has_run: disk.is_none_or(|disk| !disk.is_just_restored),
             is_replaced: disk.is_some_and(|disk| reported.any(|other| other.replaces.contains(&disk.store_id))),
             is_of_stopped_store: disk.is_none_or(|disk| self.answering.values().all(|it| it.store_id != disk.store_id)),
             revision: Reverse(disk.map(|disk| disk.revision)),

@@ -51,6 +51,10 @@ impl Plan<'_> {
         let unasked = self.unasked();
         let revoked = unasked.join(" and ");
         match origin {
+            Origin::OwnDisk if self.disk_of(node).is_some_and(|disk| disk.is_just_restored) => None,
+            Origin::OwnDisk if !self.stores_unknown_to(node).is_empty() => Some(format!(
+                "the store went on from the disk of {node}, which may have an older copy: the writes of a later store may be missing"
+            )),
             Origin::Nothing if !unasked.is_empty() => Some(format!(
                 "the store began empty, because it takes no data from a revoked node. It may be in /var/lib/causeway-store on {revoked}"
             )),

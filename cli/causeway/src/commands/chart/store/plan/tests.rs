@@ -47,11 +47,18 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             );
         }
         let disk = |(_, revision): (_, &str)| Disk {
-            store_id: if has("recovered") { 8 } else { 7 },
+            store_id: if has("recovered") {
+                8
+            } else if has("copy") || has("snapshot") {
+                6
+            } else {
+                7
+            },
             replaces: if has("recovered") { vec![7] } else { Vec::new() },
             revision: revision.parse().unwrap(),
             others: if has("names-d") { vec!["d".to_owned()] } else { Vec::new() },
             has_own_writes: has("ahead"),
+            is_just_restored: has("snapshot"),
         };
         disks.extend(words.split_once('#').map(|told| (name.to_owned(), disk(told))));
         if has("deleted") && disks.contains_key(name) {
@@ -314,6 +321,15 @@ fn a_restored_member_founds_the_cluster_anew() {
     assert_eq!(founder["b"].replaces, [7]);
 }
 
+/// Regression: after an uninstall, it lost against the later disks without a word.
+#[test]
+fn a_snapshot_on_a_disk_wins_when_the_store_is_founded() {
+    let nodes = "a labelled #9, b labelled snapshot #2, c labelled #9";
+    let (founder, loss) = with_plan(3, nodes, |plan| (plan.founder().unwrap(), plan.loss_by(&plan.founder().unwrap())));
+    assert_eq!((&*founder["b"].replaces, loss), (&[7][..], None));
+    check(&[(3, "a voter, b voter, c voter, d labelled snapshot #2", "abc")]);
+}
+
 /// Regression: when their pods were deleted, all counted as lost, and an empty store began on the free node.
 #[test]
 fn a_missing_pod_is_no_lost_disk() {
@@ -378,12 +394,16 @@ fn no_voter_leaves_before_another_node_has_the_data() {
 fn a_founding_that_may_lose_writes_is_told() {
     let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
     assert!(loss("a voter deleted, b").unwrap().contains("began empty"));
+    assert!(loss("a voter readdressed copy #5").unwrap().contains("may have an older copy"));
     assert!(loss("a resuming wiped, b").unwrap().contains("began empty"));
     assert!(loss("a voter #5, b voter deleted, c voter wiped").unwrap().contains("the disk of a"));
     assert!(loss("a voter deleted, b learner #5").unwrap().contains("the disk of b"));
-    for harmless in
-        ["a, b", "a voter readdressed #5", "a voter readdressed #5, b voter readdressed #6, c voter deleted"]
-    {
+    for harmless in [
+        "a, b",
+        "a voter readdressed #5",
+        "a voter readdressed recovered #5",
+        "a voter readdressed #5, b voter readdressed #6, c voter deleted",
+    ] {
         assert_eq!(loss(harmless), None, "{harmless}");
     }
 }
