@@ -125,6 +125,8 @@ fn only_members_get_the_keys_of_the_store() {
             let selector = &objects.get("Deployment", name)["spec"]["template"]["spec"]["nodeSelector"];
             assert_eq!(selector["causeway/store"], "true", "{name}");
         }
+        let volumes = objects.get("Deployment", "causeway-store")["spec"]["template"]["spec"]["volumes"].to_string();
+        assert!(volumes.contains(r#"{"key":"revoked-users","path":"ca.revoked"}"#), "{volumes}");
         assert!(holders(&Objects::of("defaultsOf=0.3.0")).contains(&"causeway-store-placer".into()));
         let error = Objects::try_of(&["--set", "defaultsOf=0.3.0,store.users.revokedNodes={a}"]).err().unwrap();
         assert!(error.to_string().contains("needs store.users.perNode=true"), "{error}");

@@ -22,6 +22,10 @@ data:
   hosts: causeway
   {{- if $perNode }}
   revoked: {{ join " " $store.users.revokedNodes | quote }}
+  # Members refuse these also while they have no users, or those of an old snapshot.
+  {{- $users := list }}
+  {{- range $store.users.revokedNodes }}{{ $users = concat $users (list (print "k8s-node:" .) (print "k8s-placer:" .)) }}{{ end }}
+  revoked-users: {{ join "\n" $users | quote }}
   {{- end }}
 ---
 apiVersion: apps/v1
@@ -134,7 +138,7 @@ spec:
           resources: {{ toJson $store.resources }}
           volumeMounts:
             - {name: data, mountPath: /var/lib/causeway-store}
-            - {name: server, mountPath: /etc/causeway/server, readOnly: true}
+            - {name: server{{ if $perNode }}-and-revoked{{ end }}, mountPath: /etc/causeway/server, readOnly: true}
             - {name: announced, mountPath: /etc/causeway/announced}
             {{- if $announces }}
             - {name: peer-server, mountPath: /etc/causeway/peer-server, readOnly: true}
@@ -170,7 +174,17 @@ spec:
         {{- end }}
         - {name: announced, emptyDir: {}}
         - {name: data, hostPath: {path: /var/lib/causeway-store, type: DirectoryOrCreate}}
+        {{- if $perNode }}
+        - name: server-and-revoked
+          projected:
+            defaultMode: 256
+            sources:
+              - secret: {name: causeway-store-server-cert}
+              # After a rollback, the ConfigMap may lack this key.
+              - configMap: {name: causeway-store-users, optional: true, items: [{key: revoked-users, path: ca.revoked}]}
+        {{- else }}
         - {name: server, secret: {secretName: causeway-store-server-cert, defaultMode: 256}}
+        {{- end }}
         {{- if $announces }}
         - {name: peer-server, secret: {secretName: causeway-store-peer-server-cert, defaultMode: 256}}
         - {name: peer-client, secret: {secretName: causeway-store-peer-client-cert, defaultMode: 256}}

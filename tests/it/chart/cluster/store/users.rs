@@ -35,9 +35,10 @@ pub(super) fn each_node_has_its_own(cluster: &Cluster, [a, b, c]: [&Machine; 3])
     cluster.install(&format!("{PER_NODE},store.users.revokedNodes={{{}}}", b.name))?;
     may_write(b, "agent", false)?;
     may_write(a, "agent", true)?;
-    b.make_client("agent")?;
-    let refusal = b.request_certificate("agent", a.name, &agent_of(b)?).err().context("a revoked node gets another")?;
+    b.make_client("again")?;
+    let refusal = b.request_certificate("again", a.name, &agent_of(b)?).err().context("a revoked node gets another")?;
     ensure!(format!("{refusal:#}").contains("node east-2 is in the value store.users.revokedNodes"), "{refusal:#}");
+    let revoked = cluster.api.get(&format!("{CORE}/configmaps/causeway-store-users"))?["data"]["revoked-users"].take();
     cluster.install(PER_NODE)?;
 
     cluster.node("passing", "192.0.2.77")?;
@@ -46,6 +47,13 @@ pub(super) fn each_node_has_its_own(cluster: &Cluster, [a, b, c]: [&Machine; 3])
     may_write(a, "passing", true)?;
     cluster.api.delete(&format!("{NODES}/passing"))?;
     may_write(a, "passing", false)?;
+
+    // Regression: a snapshot from before the revocation brought the user back for some seconds.
+    may_write(b, "agent", true)?;
+    let file = b.data().with_file_name("server/ca.revoked");
+    std::fs::write(&file, revoked.as_str().context("the chart lists no revoked users")?)?;
+    is_denied(b.kvstore_as("agent", WRITE)).context("with the chart's file of revoked users")?;
+    std::fs::remove_file(file)?;
     cluster.api.delete(&format!("{CORE}/pods"))
 }
 
