@@ -170,6 +170,8 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         replace("--peer-port=12380", "--peer-port=12390")?;
         ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
         replace("--peer-port=12390", "--peer-port=12380")?;
+        let placer =
+            disks::older_copies_of_all_disks_are_told(cluster, [a, b, c], &mut pods, placer).context("older copies")?;
         let _placer =
             disks::a_reinstall_takes_the_latest_disk(cluster, [a, b, c], &mut pods, placer).context("reinstall")?;
         disks::an_older_record_loses_nothing(cluster, [a, b, c], &before).context("an older record")?;

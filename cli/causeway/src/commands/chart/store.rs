@@ -18,6 +18,7 @@ mod node;
 mod own_address;
 mod placer;
 mod plan;
+mod position;
 mod record;
 mod restore;
 mod scheduler;

@@ -90,3 +90,41 @@ pub(super) fn a_disk_from_when_it_was_alone_waits(
     has_voters(cluster, &all)?;
     b.kvstore("get after-the-image").map(drop)
 }
+
+/// Regression: the members agreed with each other, and nothing told of the lost writes. Returns the new placer.
+pub(super) fn older_copies_of_all_disks_are_told(
+    cluster: &Cluster,
+    all: [&Machine; 3],
+    pods: &mut [Vec<Pod>],
+    placer: Pod,
+) -> Result<Pod> {
+    let [a, _, c] = all;
+    let note =
+        |name: &str| anyhow::Ok(cluster.api.get(&format!("{CORE}/{RECORD}"))?["metadata"]["annotations"][name].take());
+    let mut restart_after = |script: &str| {
+        pods.iter_mut().for_each(Vec::clear);
+        for (pod, machine) in pods.iter_mut().zip(all) {
+            testbed::run(machine.netns, &["sh", "-ec", script, &machine.data().to_string_lossy()])?;
+            *pod = machine.start_store()?;
+        }
+        anyhow::Ok(())
+    };
+    drop(placer);
+    restart_after("cp -a $0 $0.copy")?;
+    wait_until("the store takes a write", SETTLE, || a.kvstore("set --key after-the-copies --value lost"))?;
+    let before = note("causeway/position")?;
+    let placer = c.start_placer()?;
+    wait_until("the placer notes the revision", SETTLE, || {
+        ensure!(note("causeway/position")? != before);
+        Ok(())
+    })?;
+    drop(placer);
+    restart_after("rm -r $0; mv $0.copy $0")?;
+    let placer = c.start_placer()?;
+    wait_until("the loss is told", SETTLE, || {
+        let loss = note("causeway/loss")?;
+        ensure!(loss.as_str().is_some_and(|loss| loss.contains("the store had gone back from revision")), "{loss}");
+        Ok(())
+    })?;
+    has_voters(cluster, &all).map(|_| placer)
+}

@@ -11,6 +11,7 @@ use tokio::sync::oneshot;
 use super::candidates::Candidates;
 use super::node::{Node, Nodes, Selector};
 use super::plan::{Plan, with_other_disks};
+use super::position::Position;
 use super::record::{Members, Notes, Record, Role};
 use super::scheduler::Scheduler;
 use super::workload::Workload;
@@ -25,6 +26,8 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const FOR_CERTIFICATE: Duration = Duration::from_secs(10);
 /// The time between two looks at a store whose record asks for no change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
+/// The time between two notes of the store's revision. Every client watches the record.
+const NOTE_INTERVAL: Duration = Duration::from_secs(300);
 /// A member that takes longer is asked again the next time.
 const ASKING: Duration = Duration::from_secs(1);
 /// A member without a Node that takes longer is given up.
@@ -70,6 +73,15 @@ struct Memory {
     at_stake_since: Option<Instant>,
     /// When the store itself was last compared with the record.
     checked_at: Option<Instant>,
+    /// It may be later than the record's.
+    position: Option<Position>,
+    noted_at: Option<Instant>,
+}
+
+struct Next {
+    members: Members,
+    /// If the store was asked.
+    position: Option<Position>,
 }
 
 impl Placer {
@@ -141,6 +153,7 @@ impl Placer {
             uses_workers: selector.use_workers,
             pinned_before: record.pinned_before.as_deref(),
             instance: &record.next_instance,
+            position: memory.position.or(record.position),
             is_silent: false,
         };
         // The status announces a loss for the whole time, however long the store was silent before.
@@ -151,9 +164,11 @@ impl Placer {
         let next = self.next(&plan, must_ask).await;
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
-        let members = next.as_ref().unwrap_or(&known);
-        let loss = plan.loss_by(members).map(|loss| format!("at {:.0}, {loss}", jiff::Timestamp::now()));
-        record.write_with(connection, members, loss).await?;
+        let members = next.as_ref().map_or(&known, |next| &next.members);
+        record.write_with(connection, members, plan.loss_by(members)).await?;
+        if let Ok(Next { position: Some(position), .. }) = next {
+            memory.note(position, &record, connection).await?;
+        }
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
             workload.update(members, &existing, &plan.labelled(), self.schedule && plan.lacks_voter()).await?;
@@ -181,30 +196,44 @@ impl Placer {
     }
 
     /// `must_ask` compares the store's own list even with a record that asks for no change.
-    async fn next(&self, plan: &Plan<'_>, must_ask: bool) -> Result<Members> {
+    async fn next(&self, plan: &Plan<'_>, must_ask: bool) -> Result<Next> {
         if let Some(founder) = plan.restored() {
             tracing::info!(node = founder.keys().next(), "the store goes on from a snapshot");
-            return Ok(founder);
+            return Ok(Next { members: founder, position: None });
         }
         let mut next = plan.next();
         let is_settled = next == *plan.members && next.values().all(|member| member.role == Some(Role::Voter));
         if is_settled && !next.is_empty() && !must_ask {
-            return Ok(next);
+            return Ok(Next { members: next, position: None });
         }
         let updating = async {
             let client = kvstore::load_config(&self.store)?;
             membership::update(&client, self.peer_port, plan.promotion(), &mut next).await
         };
         match updating.await {
-            Ok(()) => Ok(next),
+            Ok(position) => Ok(Next { members: next, position: Some(position) }),
             Err(_) if plan.may_lack_majority() => {
                 let founder = plan.founder()?;
                 let node = founder.keys().next();
                 tracing::info!(node, members_before = plan.members.len(), "one member founds the store's cluster");
-                Ok(founder)
+                Ok(Next { members: founder, position: None })
             }
             Err(error) => Err(error),
         }
+    }
+}
+
+impl Memory {
+    async fn note(&mut self, position: Position, record: &Record, connection: &Connection) -> Result<()> {
+        let loss = self.position.or(record.position).and_then(|earlier| position.loss_since(earlier));
+        let is_other_store = record.position.is_none_or(|noted| noted.store_id != position.store_id);
+        let is_due = self.noted_at.is_none_or(|at| runtime::now() - at > NOTE_INTERVAL);
+        if loss.is_some() || is_other_store || (is_due && record.position != Some(position)) {
+            record.note(connection, position, loss).await?;
+            self.noted_at = Some(runtime::now());
+        }
+        self.position = Some(position);
+        Ok(())
     }
 }
 

@@ -13,6 +13,7 @@ use bootstrap::Promotion;
 
 pub(super) use self::founding::with_other_disks;
 use super::node::{Node, Nodes};
+use super::position::Position;
 use super::record::{Disk, Member, Members, Origin, Role, Snapshot};
 
 pub(super) struct Plan<'a> {
@@ -27,6 +28,8 @@ pub(super) struct Plan<'a> {
     pub(super) uses_workers: bool,
     pub(super) pinned_before: Option<&'a str>,
     pub(super) instance: &'a str,
+    /// Where the store was when it last answered.
+    pub(super) position: Option<Position>,
     /// The store has not answered for so long that a move waits no longer for its data.
     pub(super) is_silent: bool,
 }

@@ -8,6 +8,8 @@ use k8s::Connection;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
+use super::position::Position;
+
 const MEMBERS: &str = "causeway/members";
 /// The annotation with the node of a store that ran before there was a record. The chart writes it.
 const PINNED_BEFORE: &str = "causeway/pinned-before";
@@ -16,6 +18,7 @@ const PROBLEM: &str = "causeway/problem";
 const SHORTFALL: &str = "causeway/shortfall";
 /// The last time that the store has lost writes. It stays until somebody removes it.
 const LOSS: &str = "causeway/loss";
+const POSITION: &str = "causeway/position";
 /// The key that clients read.
 const ADDRESSES: &str = "store.address";
 
@@ -124,6 +127,7 @@ pub(super) struct Record {
     pub(super) pinned_before: Option<String>,
     /// A name for new members that no earlier one has had.
     pub(super) next_instance: String,
+    pub(super) position: Option<Position>,
     notes: Notes,
     path: String,
     version: String,
@@ -162,7 +166,19 @@ impl Record {
         let (version, pinned_before) = (text("resourceVersion").to_owned(), annotation(PINNED_BEFORE).map(Into::into));
         let [problem, shortfall] = [PROBLEM, SHORTFALL].map(|name| annotation(name).map(Into::into));
         let next_instance = format!("{}/{version}", text("uid"));
-        Ok(Self { members, pinned_before, next_instance, notes: Notes { problem, shortfall }, path, version })
+        // The placer writes a damaged one anew.
+        let position = annotation(POSITION).and_then(|text| serde_json::from_str(text).ok());
+        Ok(Self { members, pinned_before, next_instance, position, notes: Notes { problem, shortfall }, path, version })
+    }
+
+    /// With the words for the writes that are lost, if it is behind an earlier one.
+    pub(super) async fn note(&self, connection: &Connection, position: Position, loss: Option<String>) -> Result<()> {
+        let mut annotations = json!({POSITION: serde_json::to_string(&position)?});
+        if let Some(loss) = loss {
+            annotations[LOSS] = dated(&loss).into();
+        }
+        let patch = json!({"metadata": {"annotations": annotations}});
+        connection.patch(&self.path, &patch).await.map(drop).context("record the revision of the store")
     }
 
     pub(super) async fn tell(&self, connection: &Connection, notes: &Notes) -> Result<()> {
@@ -192,7 +208,7 @@ impl Record {
             members.values().filter_map(Member::serving_address).map(|ip| format!("{ip}\n")).collect();
         let mut annotations = json!({MEMBERS: serde_json::to_string(members)?, PINNED_BEFORE: null});
         if let Some(loss) = loss {
-            annotations[LOSS] = loss.into();
+            annotations[LOSS] = dated(&loss).into();
         }
         let patch = json!({
             "metadata": {"resourceVersion": self.version, "annotations": annotations},
@@ -200,6 +216,10 @@ impl Record {
         });
         connection.patch(&self.path, &patch).await.map(drop).context("record the members of the store")
     }
+}
+
+fn dated(loss: &str) -> String {
+    format!("at {:.0}, {loss}", jiff::Timestamp::now())
 }
 
 #[cfg(test)]

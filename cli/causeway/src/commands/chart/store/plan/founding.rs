@@ -7,6 +7,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::super::node::{Node, Nodes};
+use super::super::position::Position;
 use super::super::record::{Disk, Loss, Member, Members, Origin};
 use super::Plan;
 
@@ -84,8 +85,16 @@ impl Plan<'_> {
         Ok([founder].into())
     }
 
+    /// Whether there are signs that the store has had writes which this node's disk lacks, unless a snapshot was put there for that.
+    pub(super) fn may_be_old(&self, name: &str) -> bool {
+        let disk = self.members.get(name).and_then(|member| member.disk.as_ref());
+        let Some(disk) = disk.filter(|disk| !disk.is_just_restored) else { return false };
+        let own = Position { store_id: disk.store_id, revision: disk.revision };
+        self.position.is_some_and(|known| own.is_behind(known)) || !self.stores_unknown_to(name).is_empty()
+    }
+
     /// The stores of the record and of other disks that this node's data neither belongs to nor has replaced. They may be later ones.
-    pub(super) fn stores_unknown_to(&self, name: &str) -> Vec<u64> {
+    fn stores_unknown_to(&self, name: &str) -> Vec<u64> {
         let Some(own) = self.members.get(name).and_then(|member| member.disk.as_ref()) else { return Vec::new() };
         let recorded = self.members.values().filter_map(|member| member.store_id);
         let on_disks = self.members.keys().filter_map(|other| Some(self.disk_of(other)?.store_id));
@@ -114,10 +123,12 @@ impl Plan<'_> {
         self.nodes.iter().filter(|(name, node)| is_unasked(name, node)).map(|(name, _)| name.as_str()).collect()
     }
 
-    /// A disk is passed over only beside a majority, which has each acknowledged write; that of a running node only after a long time.
+    /// A disk is passed over only beside a majority, which has each acknowledged write unless it is of old copies; that of a running
+    /// node only after a long time.
     fn check_all_are_heard(&self, survivors: &[(&String, &Node)]) -> Result<(), NoFounder> {
-        let (heard, unheard): (Vec<_>, Vec<_>) = survivors.iter().partition(|(name, _)| self.disk_of(name).is_some());
-        let is_majority = heard.len() > self.members.len() / 2;
+        let (heard, unheard): (Vec<&(&String, &Node)>, Vec<_>) =
+            survivors.iter().partition(|(name, _)| self.disk_of(name).is_some());
+        let is_majority = heard.len() > self.members.len() / 2 && !heard.iter().all(|(name, _)| self.may_be_old(name));
         // The last member needs no comparison. A disk that the record does not know may name another one.
         let is_last_member = |name: &String| {
             survivors.len() == 1 && self.members.get(name).is_none_or(|it| it.role.is_some() || it.is_founder())

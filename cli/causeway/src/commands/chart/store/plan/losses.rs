@@ -42,7 +42,10 @@ impl Plan<'_> {
     }
 
     fn loss_by_founding(&self, node: &str, origin: Origin) -> Option<String> {
-        let voters = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
+        let recorded = self.members.values().filter(|member| member.role == Some(Role::Voter)).count();
+        // After an uninstall, the nodes that were asked for their disks stand for the voters.
+        let asked = self.members.values().filter(|member| member.loss.is_some()).count();
+        let voters = if recorded > 0 { recorded } else { asked };
         let heard = self.members.keys().filter(|name| self.disk_of(name).is_some()).count();
         let was_learner = self.members.get(node).is_some_and(|member| !member.is_voter());
         let has_heard_voter =
@@ -52,9 +55,6 @@ impl Plan<'_> {
         let revoked = unasked.join(" and ");
         match origin {
             Origin::OwnDisk if self.disk_of(node).is_some_and(|disk| disk.is_just_restored) => None,
-            Origin::OwnDisk if !self.stores_unknown_to(node).is_empty() => Some(format!(
-                "the store went on from the disk of {node}, which may have an older copy: the writes of a later store may be missing"
-            )),
             Origin::Nothing if !unasked.is_empty() => Some(format!(
                 "the store began empty, because it takes no data from a revoked node. It may be in /var/lib/causeway-store on {revoked}"
             )),
@@ -66,12 +66,15 @@ impl Plan<'_> {
                 None => "the store began empty, because no member's disk was left".to_owned(),
             }),
             Origin::OwnDisk
-                if (voters > 1 && heard <= voters / 2) || (voters > 0 && was_learner && !has_heard_voter) =>
+                if (voters > 1 && heard <= voters / 2) || (recorded > 0 && was_learner && !has_heard_voter) =>
             {
                 Some(format!(
                     "the store went on from the disk of {node}, because most members were lost: their last writes may be missing"
                 ))
             }
+            Origin::OwnDisk if self.may_be_old(node) => Some(format!(
+                "the store went on from the disk of {node}, which seems to be an older copy: later writes may be missing"
+            )),
             Origin::OwnDisk if !unasked.is_empty() && heard <= unasked.len() => Some(format!(
                 "the store went on from the disk of {node}, and takes no data from a revoked node: later writes may be in \
                  /var/lib/causeway-store on {revoked}"

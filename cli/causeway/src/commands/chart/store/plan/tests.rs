@@ -36,7 +36,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
             let has_pod = role.is_some() && !has("drained") && !has("evicted");
             all.insert(name.to_owned(), Node::of(&object, &selector, has_pod));
         }
-        if role.is_some() || has("founding") || has("resuming") {
+        if role.is_some() || has("founding") || has("resuming") || has("asked") {
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
             let origin = if has("founding") { Origin::Nothing } else { Origin::OtherMembers };
             let origin = if has("resuming") { Origin::OwnDisk } else { origin };
@@ -82,6 +82,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         uses_workers,
         pinned_before,
         instance: "new",
+        position: nodes.contains("reached-9").then_some(Position { store_id: 7, revision: 9 }),
         is_silent,
     })
 }
@@ -348,6 +349,7 @@ fn the_disk_with_the_latest_writes_founds_the_cluster() {
         (3, "a voter readdressed #9, b voter readdressed #9, c voter #9", "c="),
         (3, "a labelled #5, b labelled #8, c labelled #9", "c="),
         (3, "a labelled #5, b labelled #9, c labelled down", "b="),
+        (3, "a voter readdressed reached-9 #5, b voter readdressed #9, c voter down", "b="),
         (3, "a labelled #5, b labelled #9, c labelled silent", "b="),
         (3, "a voter wiped, b voter wiped, c voter wiped, d labelled #1", "d="),
         (3, "a voter #9, b voter readdressed recovered #4, c voter readdressed recovered #5", "c="),
@@ -359,6 +361,9 @@ fn the_disk_with_the_latest_writes_founds_the_cluster() {
         "a labelled #5, b labelled joining, c labelled down silent",
         "a voter readdressed #5, b voter deleted, c voter down",
         "a labelled #5, c labelled silent",
+        // Regression: two old copies counted as a majority, and the only current disk was given up.
+        "a voter readdressed copy #5, b voter readdressed copy #5, c voter down",
+        "a voter readdressed reached-9 #5, b voter readdressed #8, c voter down",
     ] {
         assert_eq!(
             with_plan(3, nodes, |plan| plan.founder()),
@@ -394,7 +399,10 @@ fn no_voter_leaves_before_another_node_has_the_data() {
 fn a_founding_that_may_lose_writes_is_told() {
     let loss = |nodes| with_plan(3, nodes, |plan| plan.loss_by(&plan.founder().unwrap()));
     assert!(loss("a voter deleted, b").unwrap().contains("began empty"));
-    assert!(loss("a voter readdressed copy #5").unwrap().contains("may have an older copy"));
+    assert!(loss("a voter readdressed copy #5").unwrap().contains("an older copy"));
+    assert!(loss("a voter readdressed reached-9 #5").unwrap().contains("an older copy"));
+    assert!(loss("a labelled #5, b asked wiped, c asked wiped").unwrap().contains("the disk of a"));
+    assert!(loss("a asked wiped, b asked wiped").unwrap().contains("began empty"));
     assert!(loss("a resuming wiped, b").unwrap().contains("began empty"));
     assert!(loss("a voter #5, b voter deleted, c voter wiped").unwrap().contains("the disk of a"));
     assert!(loss("a voter deleted, b learner #5").unwrap().contains("the disk of b"));
