@@ -73,7 +73,7 @@ pub(crate) const EGRESS_POLICY: &str = "CiliumEgressGatewayPolicy";
 pub(crate) const INGRESS_CLASS: &str = "IngressClass";
 
 /// Kinds without a namespace.
-const CLUSTER_WIDE: [&str; 20] = [
+const CLUSTER_WIDE: [&str; 21] = [
     kind::CLASS,
     bgp::CLUSTER_CONFIG,
     bgp::PEER_CONFIG,
@@ -85,6 +85,7 @@ const CLUSTER_WIDE: [&str; 20] = [
     EnvoyConfigName::CLUSTERWIDE_KIND,
     "Namespace",
     "Node",
+    "CertificateSigningRequest",
     "CiliumNode",
     "CiliumPodIPPool",
     "CiliumIdentity",

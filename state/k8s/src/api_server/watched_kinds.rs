@@ -274,6 +274,13 @@ mod tests {
         }
     }
 
+    /// Regression: they were looked for in a namespace, so their watch never began.
+    #[test]
+    fn signing_requests_have_no_namespace() {
+        let requests = WatchedKind::signing_requests("signer");
+        assert_eq!(requests.path_in_one_namespace(requests.versions[0]), requests.path(requests.versions[0]));
+    }
+
     #[test]
     fn an_agent_reads_only_its_own_pods() {
         let kinds = WatchedKind::of_agent(&"n1".parse().unwrap());
