@@ -104,7 +104,7 @@ pub(crate) enum StreamRequest {
 
 impl Core {
     pub(crate) fn handle_request(&mut self, now: Instant, call: CallId, caller: Caller, request: Request) {
-        if self.may_lack_user(&caller) {
+        if self.may_lack_user(&caller) && !self.is_open_to(&caller, &request) {
             return self.read(now, Reader::Client(call, caller, Read::Request(Box::new(request))));
         }
         if let Err(failure) = self.begin(now, call, caller, request) {
@@ -218,7 +218,9 @@ impl Core {
                 self.answer_with_header(call)
             }
             Request::Status => {
-                self.check_privilege(&caller, Privilege::User)?;
+                if !self.is_open_to(&caller, &Request::Status) {
+                    self.check_privilege(&caller, Privilege::User)?;
+                }
                 let status = self.status();
                 self.respond(call, &status)
             }
@@ -267,6 +269,13 @@ impl Core {
     /// Whether the others may know of permissions for this caller that this member has not applied yet.
     fn may_lag(&self, caller: &Caller) -> bool {
         !self.state.members.is_alone() && matches!(caller, Caller::User { .. })
+    }
+
+    /// Without a leader nobody can become a user, and whoever is to recover the store must compare its members. The status says
+    /// no more than the metrics, which such a certificate can read.
+    fn is_open_to(&self, caller: &Caller, request: &Request) -> bool {
+        let has_certificate = matches!(caller, Caller::User { proof: Proof::Certificate, .. });
+        matches!(request, Request::Status) && has_certificate && self.leader() == 0
     }
 
     fn may_lack_user(&self, caller: &Caller) -> bool {

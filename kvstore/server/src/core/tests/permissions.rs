@@ -7,7 +7,11 @@ use prost::Message;
 
 use super::{Answer, CallId, Caller, Machine, Request, StreamRequest, load, text};
 use crate::{
-    core::{Failure, Proof, auth::AuthWrite},
+    core::{
+        Failure, Proof,
+        auth::AuthWrite,
+        members::{Member, Members},
+    },
     pb::{
         authpb::{Permission, permission::Type},
         etcdserverpb as pb,
@@ -234,6 +238,20 @@ fn a_watch_ends_with_its_user_and_when_everybody_is_asked() {
     let raw = delete.encode_to_vec().into();
     machine.ask(Request::Auth(AuthWrite::UserDelete(delete), raw)).unwrap();
     assert_eq!(told(&mut machine), [format!("2.0: {}", reason(Failure::PermissionDenied))]);
+}
+
+/// Regression: a placer that had moved with the loss of a majority could not compare the survivors, and waited for ever.
+#[test]
+fn only_without_a_leader_a_certificate_needs_no_user_for_the_status() {
+    let mut leading = machine();
+    let may_ask = |machine: &mut Machine, caller| at_once(machine, vec![(caller, Request::Status)])[0].is_ok();
+    assert!(!may_ask(&mut leading, user("stranger")));
+    let mut state = super::State::new(7, 1);
+    state.auth = load(leading.now, leading.checkpoint()).auth;
+    state.members = Members::new((1..=3).map(|id| Member { id, ..Member::default() }).collect());
+    let mut cut_off = Machine::with(state, Default::default(), Vec::new());
+    assert!(may_ask(&mut cut_off, user("stranger")));
+    assert!(!may_ask(&mut cut_off, Caller::Anonymous));
 }
 
 #[test]

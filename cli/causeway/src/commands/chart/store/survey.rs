@@ -25,7 +25,9 @@ pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration
         tokio::time::timeout(within, async move {
             let mut member = kvstore::member_client(&at(client, vec![address])).await.ok()?;
             let status = member.status().await.ok()?;
-            let is_alone = member.member_list().await.is_ok_and(|list| list.members().len() == 1);
+            // Without a leader it may wait to hear of the placer's user. One that is alone leads.
+            let has_leader = status.leader() != 0;
+            let is_alone = has_leader && member.member_list().await.is_ok_and(|list| list.members().len() == 1);
             let header = status.header()?;
             let (cluster_id, member_id, revision) = (header.cluster_id(), header.member_id(), header.revision());
             Some(Answer { node: node.clone(), cluster_id, member_id, revision, is_alone })
