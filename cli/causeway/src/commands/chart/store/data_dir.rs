@@ -19,11 +19,11 @@ pub(super) fn instance_file(dir: &Path) -> PathBuf {
 }
 
 /// Damage is for the store to find, so `is_damaged` is what its last run has shown.
-pub(super) fn compare(dir: &Path, recorded: &Member, is_damaged: bool) -> Result<Data> {
+pub(super) fn compare(dir: &Path, recorded: &Member, is_damaged: bool, reader: &mut disk::Reader) -> Result<Data> {
     let is_another = |id| kvstore_server::stored_member_id(dir).is_ok_and(|stored| stored != id);
     let is_of_another = recorded.id.is_some_and(is_another);
-    // It counts also on a new disk, and after the loss of the old one was reported. A disk that has been reported is not read again.
-    if is_of_another && recorded.role.is_some() && recorded.disk.is_none() && disk::is_just_restored(dir) {
+    // It counts also on a new disk, and after the loss of the old one was reported.
+    if is_of_another && recorded.role.is_some() && reader.is_just_restored(dir) {
         return Ok(Data::Restored);
     }
     if files::read(&instance_file(dir))?.is_none_or(|instance| instance != recorded.instance) {
@@ -131,7 +131,7 @@ mod tests {
         let voter = Member { instance: "old".to_owned(), id: Some(1), role: Some(Role::Voter), ..Member::default() };
         let wiped = Member { loss: Some(Loss::Data), ..voter.clone() };
         let joining = Member { role: None, ..voter.clone() };
-        let found = |member| compare(&dir, member, false).unwrap();
+        let found = |member| compare(&dir, member, false, &mut disk::Reader::default()).unwrap();
         assert_eq!(found(&voter), Data::Earlier);
         restore_into(&dir);
         assert_eq!([&voter, &wiped, &joining].map(found), [Data::Restored, Data::Restored, Data::Earlier]);
@@ -140,6 +140,22 @@ mod tests {
         // Regression: such a copy of an earlier only member took the place of a store that worked.
         fs::write(instance_file(&dir), &voter.instance).unwrap();
         assert_eq!(found(&voter), Data::Foreign);
+    }
+
+    /// Regression: the first report stood, and the snapshot was set aside.
+    #[test]
+    fn a_snapshot_counts_also_after_an_older_disk_was_reported() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("data");
+        let mut own = Member { id: Some(1), role: Some(Role::Voter), ..Member::default() };
+        let mut reader = disk::Reader::default();
+        restore_into(&dir);
+        take(&dir, &mut founder()).unwrap();
+        reader.report(&dir, &mut own);
+        assert!(own.disk.as_ref().is_some_and(|disk| !disk.is_just_restored));
+        fs::remove_dir_all(&dir).unwrap();
+        restore_into(&dir);
+        assert_eq!(compare(&dir, &own, false, &mut reader).unwrap(), Data::Restored);
     }
 
     /// Regression: if the record named no store to replace, the snapshot's identities stayed, and none was reserved.

@@ -97,7 +97,8 @@ impl Plan<'_> {
     /// Why the store stays smaller than it may be.
     pub(super) fn shortfall(&self) -> Option<String> {
         let (has, limit, free) = (self.members.len(), self.limit, self.free_nodes().len());
-        if has == 0 || has >= limit || self.next() != *self.members {
+        let has_begun = self.members.values().any(|member| member.role.is_some());
+        if !has_begun || has >= limit || self.next() != *self.members {
             return None;
         }
         let (place, remedy) = match self.takes_workers() {

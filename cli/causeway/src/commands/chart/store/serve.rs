@@ -104,8 +104,9 @@ impl Serve {
             }
         }
         let mut said = String::new();
+        let mut reader = disk::Reader::default();
         loop {
-            match self.prepare(connection, is_damaged).await.map_err(|error| format!("{error:#}")) {
+            match self.prepare(connection, is_damaged, &mut reader).await.map_err(|error| format!("{error:#}")) {
                 Ok(start) => return start,
                 Err(reason) if reason == said => {}
                 Err(reason) => {
@@ -118,7 +119,7 @@ impl Serve {
     }
 
     /// Makes disk and record ready for the start, or says what the member waits for.
-    async fn prepare(&self, connection: &Connection, is_damaged: bool) -> Result<Start> {
+    async fn prepare(&self, connection: &Connection, is_damaged: bool, reader: &mut disk::Reader) -> Result<Start> {
         let record = self.read(connection).await?;
         let mut members = record.members.clone();
         let own = members.get_mut(&self.node_name).context("the placer has no member for this node")?;
@@ -126,13 +127,13 @@ impl Serve {
             Some(address) => address,
             None => own_address::find(connection, &self.node_name).await?,
         };
-        let data = match tokio::task::block_in_place(|| data_dir::compare(&self.data_dir, own, is_damaged))? {
+        let data = match tokio::task::block_in_place(|| data_dir::compare(&self.data_dir, own, is_damaged, reader))? {
             Data::Own if own.loss.is_none() && self.is_outgrown(&record.members) => Data::Outgrown,
             data => data,
         };
         match Standing::of(own, data, address) {
             Standing::ReplacesStore => own.snapshot = Some(Snapshot::InPlace),
-            Standing::Lost => disk::report(&self.data_dir, own).await,
+            Standing::Lost => tokio::task::block_in_place(|| reader.report(&self.data_dir, own)),
             Standing::Runs => {
                 if data == Data::Earlier {
                     data_dir::take(&self.data_dir, own)?;

@@ -129,12 +129,14 @@ impl Plan<'_> {
         let (heard, unheard): (Vec<&(&String, &Node)>, Vec<_>) =
             survivors.iter().partition(|(name, _)| self.disk_of(name).is_some());
         let is_majority = heard.len() > self.members.len() / 2 && !heard.iter().all(|(name, _)| self.may_be_old(name));
-        // The last member needs no comparison. A disk that the record does not know may name another one.
-        let is_last_member = |name: &String| {
-            survivors.len() == 1 && self.members.get(name).is_none_or(|it| it.role.is_some() || it.is_founder())
+        // The last member needs no comparison. A disk that the record does not know may name another one. While
+        // its node is down, the pods of the others stay, so that one can take a snapshot.
+        let is_last_member = |name: &String, node: &Node| {
+            let can_start = |it: &Member| (it.role.is_some() || it.is_founder()) && !node.is_down;
+            survivors.len() == 1 && self.members.get(name).is_none_or(can_start)
         };
         let is_awaited = |(name, node): &&(&String, &Node)| {
-            !is_last_member(name) && (!is_majority || !(node.is_down || self.is_silent))
+            !is_last_member(name, node) && (!is_majority || !(node.is_down || self.is_silent))
         };
         unheard.into_iter().find(is_awaited).map_or(Ok(()), |(name, _)| Err(NoFounder::Unheard((*name).clone())))
     }

@@ -171,7 +171,7 @@ fn a_member_is_removed_only_if_it_cannot_return() {
 fn without_a_majority_one_survivor_goes_on() {
     check(&[
         (3, "a voter deleted, b voter wiped, c voter, d", "c="),
-        (3, "a voter deleted, b voter deleted, c voter down, d", "c="),
+        (3, "a voter deleted, b voter deleted, c voter, d", "c="),
         (3, "a voter deleted, b learner", "b="),
         (3, "a voter readdressed #1, b voter readdressed #1, c voter readdressed #1", "a="),
         (3, "a voter wiped, b voter wiped, c voter wiped", "a!"),
@@ -258,7 +258,7 @@ fn workers_fill_up_the_control_plane_if_that_is_asked_for() {
     let said = |nodes| with_plan(3, nodes, |plan| plan.shortfall()).unwrap_or_default();
     assert!(said("a voter control, b, c").contains("1 of 3 members") && said("a voter control").contains("useWorkers"));
     assert!(said("a voter, b").contains("even number") && said("a voter, b").ends_with("add nodes"));
-    assert_eq!([said("a voter, b, c"), said("a voter, b voter, c voter")], ["", ""]);
+    assert_eq!([said("a voter, b, c"), said("a voter, b voter, c voter"), said("a founding, b, c")], ["", "", ""]);
 }
 
 #[test]
@@ -361,6 +361,7 @@ fn the_disk_with_the_latest_writes_founds_the_cluster() {
         "a labelled #5, b labelled joining, c labelled down silent",
         "a voter readdressed #5, b voter deleted, c voter down",
         "a labelled #5, c labelled silent",
+        "a voter wiped, b voter wiped, c voter down",
         // Regression: two old copies counted as a majority, and the only current disk was given up.
         "a voter readdressed copy #5, b voter readdressed copy #5, c voter down",
         "a voter readdressed reached-9 #5, b voter readdressed #8, c voter down",
