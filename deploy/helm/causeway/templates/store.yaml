@@ -111,6 +111,10 @@ spec:
             - --address-file=/etc/causeway/announced/store.address
             - --port={{ $store.port }}
             - --peer-port={{ $store.peerPort }}
+            {{- if $perNode }}
+            - --revoked-list=causeway-store-users
+            - --revoked-file=/etc/causeway/server/ca.revoked
+            {{- end }}
             - --
             - --max-learners=4
             - --peer-server-name=causeway-store-peer

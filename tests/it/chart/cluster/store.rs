@@ -172,12 +172,13 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
         replace("--peer-port=12390", "--peer-port=12380")?;
         let placer =
             disks::older_copies_of_all_disks_are_told(cluster, [a, b, c], &mut pods, placer).context("older copies")?;
-        let _placer =
+        let placer =
             disks::a_reinstall_takes_the_latest_disk(cluster, [a, b, c], &mut pods, placer).context("reinstall")?;
         disks::an_older_record_loses_nothing(cluster, [a, b, c], &before).context("an older record")?;
         disks::unusable_data_is_replaced(cluster, [a, b, c], &mut pods).context("unusable data")?;
         snapshots::a_restore_leaves_one_store(cluster, [a, b, c], &mut pods).context("snapshots")?;
-        users::each_node_has_its_own(cluster, [a, b, c]).context("users")
+        users::each_node_has_its_own(cluster, [a, b, c]).context("users")?;
+        disks::a_reinstall_on_new_nodes_is_told(cluster, [a, b, c], &mut pods, placer).context("new Nodes")
     })();
     result.inspect_err(|_| machines.iter().for_each(Machine::print_logs))
 }

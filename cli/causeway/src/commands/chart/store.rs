@@ -21,6 +21,7 @@ mod plan;
 mod position;
 mod record;
 mod restore;
+mod revoked;
 mod scheduler;
 mod serve;
 mod standing;

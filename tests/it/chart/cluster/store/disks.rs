@@ -6,7 +6,7 @@ use anyhow::{Result, ensure};
 use testbed::wait_until;
 
 use super::pod::{Machine, Pod};
-use super::{CORE, Cluster, RECORD, SETTLE, empty_the_record, has_voters, members};
+use super::{CORE, Cluster, NODES, RECORD, SETTLE, empty_the_record, has_voters, members};
 
 /// Regression: the member that had been off founded the store. Returns the new placer.
 pub(super) fn a_reinstall_takes_the_latest_disk(
@@ -127,4 +127,31 @@ pub(super) fn older_copies_of_all_disks_are_told(
         Ok(())
     })?;
     has_voters(cluster, &all).map(|_| placer)
+}
+
+/// Regression: the disks were passed over without a word. The store is empty afterwards.
+pub(super) fn a_reinstall_on_new_nodes_is_told(
+    cluster: &Cluster,
+    all: [&Machine; 3],
+    pods: &mut [Vec<Pod>],
+    placer: Pod,
+) -> Result<()> {
+    drop(placer);
+    pods.iter_mut().for_each(Vec::clear);
+    empty_the_record(cluster)?;
+    let path = format!("{CORE}/{RECORD}");
+    let mut record = cluster.api.get(&path)?;
+    record["metadata"]["annotations"].as_object_mut().map(|notes| notes.remove("causeway/loss"));
+    cluster.api.request("PUT", &path, Some(&record.to_string()))?;
+    for (pod, machine) in pods.iter_mut().zip(all) {
+        cluster.api.delete(&format!("{NODES}/{}", machine.name))?;
+        cluster.node(machine.name, &machine.address.to_string())?;
+        *pod = machine.start_store()?;
+    }
+    let _placer = all[2].start_placer()?;
+    wait_until("the empty start is told", SETTLE, || {
+        let loss = cluster.api.get(&path)?["metadata"]["annotations"]["causeway/loss"].take();
+        ensure!(loss.as_str().is_some_and(|loss| loss.contains("no Node had the label")), "{loss}");
+        Ok(())
+    })
 }

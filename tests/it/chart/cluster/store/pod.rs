@@ -167,6 +167,14 @@ impl<'a> Machine<'a> {
         ))
     }
 
+    pub(super) fn wait_for_log(&self, text: &str) -> Result<()> {
+        testbed::wait_until(&format!("the store's pod says {text:?}"), super::SETTLE, || {
+            let log = fs::read_to_string(self.home.join("causeway-store.log"))?;
+            anyhow::ensure!(log.contains(text));
+            Ok(())
+        })
+    }
+
     pub(super) fn print_logs(&self) {
         for name in ["causeway-store.log", "causeway-store-placer.log"] {
             println!("{} {name}\n{}", self.name, fs::read_to_string(self.home.join(name)).unwrap_or_default());

@@ -4,7 +4,7 @@ use anyhow::{Context, Result, ensure};
 use serde_json::Value;
 
 use super::pod::{Machine, Pod};
-use super::{Cluster, has_voters, members};
+use super::{CORE, Cluster, has_voters, members};
 
 const DATA: &str = "/var/lib/causeway-store/data";
 
@@ -32,7 +32,24 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
     let in_west = format!("--data-dir={DATA} --bytes={bytes} --cluster-name=west <{snapshot}");
     let refusal = b.in_store_pod("restore-store", &in_west).err().context("that of another cluster is restored")?;
     ensure!(format!("{refusal:#}").contains("is of cluster east") && members(cluster)? == before, "{refusal:#}");
-    restore(bytes)?;
+    // Regression: a node that had just been revoked got into the restored store.
+    let revoke = |names: &str| {
+        let path = format!("{CORE}/configmaps/causeway-store-users");
+        let mut list = cluster.api.get(&path)?;
+        list["data"]["revoked-users"] = names.into();
+        cluster.api.request("PUT", &path, Some(&list.to_string()))
+    };
+    revoke("k8s-node:gone")?;
+    std::thread::scope(|scope| {
+        let told = scope.spawn(|| {
+            let waited = b.wait_for_log("has not told this pod yet that k8s-node:gone is revoked");
+            std::fs::write(b.data().with_file_name("server/ca.revoked"), "k8s-node:gone")?;
+            waited
+        });
+        restore(bytes)?;
+        told.join().expect("it does not panic")
+    })?;
+    revoke("")?;
     is_restored(before).context("in the pod")?;
 
     // Regression: the restored member was a second store behind the same addresses. On a new disk, the snapshot was set aside.

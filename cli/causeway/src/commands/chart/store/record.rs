@@ -128,6 +128,7 @@ pub(super) struct Record {
     /// A name for new members that no earlier one has had.
     pub(super) next_instance: String,
     pub(super) position: Option<Position>,
+    pub(super) tells_of_loss: bool,
     notes: Notes,
     path: String,
     version: String,
@@ -168,7 +169,9 @@ impl Record {
         let next_instance = format!("{}/{version}", text("uid"));
         // The placer writes a damaged one anew.
         let position = annotation(POSITION).and_then(|text| serde_json::from_str(text).ok());
-        Ok(Self { members, pinned_before, next_instance, position, notes: Notes { problem, shortfall }, path, version })
+        let notes = Notes { problem, shortfall };
+        let tells_of_loss = annotation(LOSS).is_some();
+        Ok(Self { members, pinned_before, next_instance, position, tells_of_loss, notes, path, version })
     }
 
     /// With the words for the writes that are lost, if it is behind an earlier one.

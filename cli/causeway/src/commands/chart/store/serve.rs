@@ -13,7 +13,9 @@ use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
 use super::membership::url;
-use super::record::{Loss, Members, Record, Role, Snapshot};
+use super::node::LABEL;
+use super::record::{Loss, Members, Origin, Record, Role, Snapshot};
+use super::revoked::RevokedNames;
 use super::standing::{Data, Standing};
 use super::{data_dir, disk, own_address};
 use crate::commands::chart::Object;
@@ -40,6 +42,8 @@ pub(crate) struct Serve {
     /// Data directory of the store
     #[arg(long)]
     data_dir: PathBuf,
+    #[command(flatten)]
+    revoked: RevokedNames,
     /// Further flags of `causeway kvstore serve`
     #[arg(last = true)]
     flags: Vec<String>,
@@ -131,18 +135,23 @@ impl Serve {
             Data::Own if own.loss.is_none() && self.is_outgrown(&record.members) => Data::Outgrown,
             data => data,
         };
+        let mut loss = None;
         match Standing::of(own, data, address) {
             Standing::ReplacesStore => own.snapshot = Some(Snapshot::InPlace),
             Standing::Lost => tokio::task::block_in_place(|| reader.report(&self.data_dir, own)),
             Standing::Runs => {
                 if data == Data::Earlier {
+                    if own.is_founder() {
+                        self.revoked.check_are_known(connection, &self.record.namespace).await?;
+                    }
+                    loss = self.loss_by_start(own.origin).filter(|_| !record.tells_of_loss);
                     data_dir::take(&self.data_dir, own)?;
                 }
                 own.address = Some(address);
             }
         }
         let own = own.clone();
-        record.write(connection, &members).await?;
+        record.write_with(connection, &members, loss).await?;
         match own.loss {
             _ if own.snapshot == Some(Snapshot::InPlace) => {
                 bail!("a snapshot was restored here, so the placer must found the store anew with it")
@@ -155,6 +164,17 @@ impl Serve {
             None => fs::write(&self.address_file, address.to_string()).context("write --address-file")?,
         }
         Ok(Start { joins: (!own.is_founder()).then(|| self.peers(&members)), instance: own.instance, address })
+    }
+
+    /// The placer knows nothing of the disk of a Node that was registered anew.
+    fn loss_by_start(&self, origin: Origin) -> Option<String> {
+        let has_data = kvstore_server::has_member(&self.data_dir).unwrap_or(false);
+        (origin == Origin::Nothing && has_data).then(|| {
+            format!(
+                "the store began empty, because no Node had the label {LABEL}. The earlier data of {} is in data.before-move there",
+                self.node_name
+            )
+        })
     }
 
     fn is_outgrown(&self, members: &Members) -> bool {
