@@ -167,9 +167,14 @@ pub(super) fn it_grows_and_keeps_its_data_through_losses(cluster: &Cluster) -> R
             let changed = cluster.api.get(&path)?.to_string().replace(from, to);
             cluster.api.request("PUT", &path, Some(&changed))
         };
+        let owners = cluster.api.get(&path)?["metadata"]["managedFields"].take();
         replace("--peer-port=12380", "--peer-port=12390")?;
         ensure!(takes(cluster, "store.peerPort=12380")?, "the chart refuses the port that the members use");
         replace("--peer-port=12390", "--peer-port=12380")?;
+        // Helm changes no arguments that another writer has set.
+        let mut store = cluster.api.get(&path)?;
+        store["metadata"]["managedFields"] = owners;
+        cluster.api.request("PUT", &path, Some(&store.to_string()))?;
         let placer =
             disks::older_copies_of_all_disks_are_told(cluster, [a, b, c], &mut pods, placer).context("older copies")?;
         let placer =

@@ -152,6 +152,8 @@ pub(super) fn a_reinstall_on_new_nodes_is_told(
     wait_until("the empty start is told", SETTLE, || {
         let loss = cluster.api.get(&path)?["metadata"]["annotations"]["causeway/loss"].take();
         ensure!(loss.as_str().is_some_and(|loss| loss.contains("no Node had the label")), "{loss}");
+        let now = members(cluster)?;
+        ensure!(all.iter().all(|it| now[it.name]["role"] == "voter"), "{now}");
         Ok(())
     })
 }

@@ -33,13 +33,15 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
     let refusal = b.in_store_pod("restore-store", &in_west).err().context("that of another cluster is restored")?;
     ensure!(format!("{refusal:#}").contains("is of cluster east") && members(cluster)? == before, "{refusal:#}");
     // Regression: a node that had just been revoked got into the restored store.
-    let revoke = |names: &str| {
+    let revoke = |names: Option<&str>| {
         let path = format!("{CORE}/configmaps/causeway-store-users");
         let mut list = cluster.api.get(&path)?;
-        list["data"]["revoked-users"] = names.into();
+        let data = list["data"].as_object_mut().context("the ConfigMap has data")?;
+        data.remove("revoked-users");
+        data.extend(names.map(|names| ("revoked-users".to_owned(), names.into())));
         cluster.api.request("PUT", &path, Some(&list.to_string()))
     };
-    revoke("k8s-node:gone")?;
+    revoke(Some("k8s-node:gone"))?;
     std::thread::scope(|scope| {
         let told = scope.spawn(|| {
             let waited = b.wait_for_log("has not told this pod yet that k8s-node:gone is revoked");
@@ -49,7 +51,8 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
         restore(bytes)?;
         told.join().expect("it does not panic")
     })?;
-    revoke("")?;
+    // Helm would not take the key back from another writer.
+    revoke(None)?;
     is_restored(before).context("in the pod")?;
 
     // Regression: the restored member was a second store behind the same addresses. On a new disk, the snapshot was set aside.
