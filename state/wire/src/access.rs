@@ -27,6 +27,8 @@ pub const LOCAL: &str = "local";
 pub const HOST: &str = "host";
 /// In Causeway's store this role may add, promote and remove members.
 pub const MEMBERS: &str = "causeway:members";
+/// The only key that this role may write. By its revision the chart's placer tells that the store has gone back.
+pub const PLACER_MARK: &str = "causeway-servers/v1/placer-mark";
 
 /// Keys that a role may access.
 #[derive(Debug, Clone, PartialEq, Eq)]

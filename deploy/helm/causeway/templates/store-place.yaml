@@ -62,6 +62,11 @@ metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | ni
   annotations: {causeway/pinned-before: {{ quote . }}}
   {{- end }}
 ---
+# The placer notes here how far the store has come.
+apiVersion: v1
+kind: ConfigMap
+metadata: {{- include "causeway.metadata" (list . "causeway-store-position") | nindent 2 }}
+---
 {{- /* After a rollback, pods of the store may still name this account. */}}
 {{- $kept := ternary dict (include "causeway.kept" . | fromJson) .Values.store.uninstall }}
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store" "annotations" $kept) }}
@@ -103,7 +108,7 @@ rules:
 ---
 {{ include "causeway.role" (dict "root" . "kind" "Role" "name" "causeway-store-placer") }}
 rules:
-  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address], verbs: [get, patch]}
+  - {apiGroups: [""], resources: [configmaps], resourceNames: [causeway-store-address, causeway-store-position], verbs: [get, patch]}
   - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [causeway-store], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}

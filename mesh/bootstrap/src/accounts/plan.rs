@@ -20,7 +20,7 @@ pub(super) struct Found {
     pub(super) granted: Option<Vec<Range>>,
     /// What that role may read, with or without writing it.
     pub(super) readable: Vec<Range>,
-    /// Whether the role that may change members exists, and may read [`HEALTH`].
+    /// Whether the role that may change members exists, with its keys.
     pub(super) has_members_role: bool,
     /// Users with their roles.
     pub(super) users: BTreeMap<String, Vec<String>>,

@@ -13,7 +13,8 @@ pub(super) async fn read_users(store: &mut Client, status: AuthStatus) -> Result
     if roles.iter().any(|role| role == access::MEMBERS) {
         let role =
             store.role_get(access::MEMBERS).await.with_context(|| format!("ask for role {}", access::MEMBERS))?;
-        found.has_members_role = role.permissions().iter().any(|permission| permission.key() == HEALTH.as_bytes());
+        let has = |key: &str| role.permissions().iter().any(|permission| permission.key() == key.as_bytes());
+        found.has_members_role = has(HEALTH) && has(access::PLACER_MARK);
     }
     if roles.iter().any(|role| role == access::HOST) {
         let role = store.role_get(access::HOST).await.with_context(|| format!("ask for role {}", access::HOST))?;
@@ -50,6 +51,7 @@ pub(super) async fn apply_change(store: &mut Client, change: &Change) -> Result<
                 store.role_add(access::MEMBERS).await?;
             }
             store.role_grant_permission(access::MEMBERS, Permission::read(HEALTH)).await?;
+            store.role_grant_permission(access::MEMBERS, Permission::read_write(access::PLACER_MARK)).await?;
         }
         Change::Grant(range) | Change::GrantRead(range) => {
             let is_read = matches!(change, Change::GrantRead(_));

@@ -26,6 +26,7 @@ mod scheduler;
 mod serve;
 mod standing;
 mod survey;
+mod witness;
 mod workload;
 
 pub(crate) use back_up::BackUp;

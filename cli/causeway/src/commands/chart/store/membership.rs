@@ -8,7 +8,6 @@ use bootstrap::Promotion;
 use etcd_client::{GetOptions, MemberAddOptions, ResponseHeader};
 use kvstore::{Address, EtcdConfig, HostAlias};
 
-use super::position::Position;
 use super::record::{Member, Members, Role};
 
 /// Longer than an election, and than the look at each learner.
@@ -23,26 +22,21 @@ fn port_of(url: &str) -> Option<u16> {
 }
 
 /// Removes, adds and promotes members, and notes in `members` what they are now. `client` is the file of a user who may do that.
-/// Returns how far the store had come before.
 pub(super) async fn update(
     client: &EtcdConfig,
     peer_port: u16,
     promotion: Promotion,
     members: &mut Members,
-) -> Result<Position> {
+) -> Result<()> {
     tokio::time::timeout(TIMEOUT, change(client, peer_port, promotion, members))
         .await
         .context("the store does not answer")?
 }
 
-async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, members: &mut Members) -> Result<Position> {
-    let addresses: Vec<_> = members.values().filter_map(Member::serving_address).collect();
-    ensure!(!addresses.is_empty(), "no member runs yet");
-    let mut store = kvstore::etcd_client(&at(client, addresses)).await?;
+async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, members: &mut Members) -> Result<()> {
+    let mut store = kvstore::etcd_client(&at_serving(client, members)?).await?;
     // After a linearizable read this member's list is current.
-    let read = store.get("health", Some(GetOptions::new().with_count_only())).await.context("read from the store")?;
-    let header = read.header().context("the store's answer has no header")?;
-    let position = Position { store_id: header.cluster_id(), revision: header.revision() };
+    store.get("health", Some(GetOptions::new().with_count_only())).await.context("read from the store")?;
     let list = store.member_list().await.context("list the members")?;
     let mut running = members.values_mut().filter(|member| member.is_voter());
     if let ([alone], Some(only), None) = (list.members(), running.next(), running.next()) {
@@ -85,7 +79,14 @@ async fn change(client: &EtcdConfig, peer_port: u16, promotion: Promotion, membe
             member.peer_port = listed.peer_urls().first().and_then(|url| port_of(url));
         }
     }
-    Ok(position)
+    Ok(())
+}
+
+/// The client file, for those of the members that serve clients.
+pub(super) fn at_serving(client: &EtcdConfig, members: &Members) -> Result<EtcdConfig> {
+    let addresses: Vec<_> = members.values().filter_map(Member::serving_address).collect();
+    ensure!(!addresses.is_empty(), "no member runs yet");
+    Ok(at(client, addresses))
 }
 
 /// The client file, for the members at these addresses.

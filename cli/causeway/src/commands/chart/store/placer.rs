@@ -11,9 +11,9 @@ use tokio::sync::oneshot;
 use super::candidates::Candidates;
 use super::node::{Node, Nodes, Selector};
 use super::plan::{Plan, with_other_disks};
-use super::position::Position;
 use super::record::{Members, Notes, Record, Role};
 use super::scheduler::Scheduler;
+use super::witness::Witness;
 use super::workload::Workload;
 use super::{membership, survey};
 use crate::commands::chart::{Object, store_users};
@@ -26,14 +26,13 @@ const PATIENCE: Duration = Duration::from_secs(300);
 const FOR_CERTIFICATE: Duration = Duration::from_secs(10);
 /// The time between two looks at a store whose record asks for no change.
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// The time between two notes of the store's revision. Every client watches the record.
-const NOTE_INTERVAL: Duration = Duration::from_secs(300);
 /// A member that takes longer is asked again the next time.
 const ASKING: Duration = Duration::from_secs(1);
 /// A member without a Node that takes longer is given up.
 const ASKING_WITHOUT_NODE: Duration = Duration::from_secs(3);
 /// A problem that ends sooner is a part of a start or a move.
 const WORTH_TELLING: Duration = Duration::from_secs(30);
+const CANNOT_PLACE: &str = "cannot place the store yet";
 
 #[derive(clap::Args)]
 pub(crate) struct Placer {
@@ -73,15 +72,9 @@ struct Memory {
     at_stake_since: Option<Instant>,
     /// When the store itself was last compared with the record.
     checked_at: Option<Instant>,
-    /// It may be later than the record's.
-    position: Option<Position>,
-    noted_at: Option<Instant>,
-}
-
-struct Next {
-    members: Members,
-    /// If the store was asked.
-    position: Option<Position>,
+    witness: Option<Witness>,
+    /// Why the witness could not look the last time.
+    said: Option<String>,
 }
 
 impl Placer {
@@ -110,7 +103,7 @@ impl Placer {
             }
             let mut said = None;
             loop {
-                warn_once(&mut said, self.step(&connection, &mut memory).await);
+                warn_once(&mut said, CANNOT_PLACE, self.step(&connection, &mut memory).await);
                 runtime::sleep(EVERY).await;
             }
         });
@@ -128,6 +121,10 @@ impl Placer {
         if !record.members.is_empty() {
             memory.members.clone_from(&record.members);
         }
+        let witness = match &mut memory.witness {
+            Some(witness) => witness,
+            unread => unread.insert(Witness::read(connection, namespace).await?),
+        };
         let is_due = memory.checked_at.is_none_or(|at| runtime::now() - at > CHECK_INTERVAL);
         let must_ask = is_due || memory.failing_since.is_some();
         let mut answers = if must_ask { self.ask(&memory.members, ASKING).await } else { Vec::new() };
@@ -153,7 +150,7 @@ impl Placer {
             uses_workers: selector.use_workers,
             pinned_before: record.pinned_before.as_deref(),
             instance: &record.next_instance,
-            position: memory.position.or(record.position),
+            position: witness.position(),
             is_silent: false,
         };
         // The status announces a loss for the whole time, however long the store was silent before.
@@ -164,10 +161,14 @@ impl Placer {
         let next = self.next(&plan, must_ask).await;
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
-        let members = next.as_ref().map_or(&known, |next| &next.members);
+        let members = next.as_ref().unwrap_or(&known);
         record.write_with(connection, members, plan.loss_by(members)).await?;
-        if let Ok(Next { position: Some(position), .. }) = next {
-            memory.note(position, &record, connection).await?;
+        if must_ask && next.is_ok() && members.values().any(|member| member.role.is_some()) {
+            let looking = async {
+                let client = membership::at_serving(&kvstore::load_config(&self.store)?, members)?;
+                witness.look(&client, &record, connection).await
+            };
+            warn_once(&mut memory.said, "cannot tell whether the store has gone back", looking.await);
         }
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
@@ -196,44 +197,30 @@ impl Placer {
     }
 
     /// `must_ask` compares the store's own list even with a record that asks for no change.
-    async fn next(&self, plan: &Plan<'_>, must_ask: bool) -> Result<Next> {
+    async fn next(&self, plan: &Plan<'_>, must_ask: bool) -> Result<Members> {
         if let Some(founder) = plan.restored() {
             tracing::info!(node = founder.keys().next(), "the store goes on from a snapshot");
-            return Ok(Next { members: founder, position: None });
+            return Ok(founder);
         }
         let mut next = plan.next();
         let is_settled = next == *plan.members && next.values().all(|member| member.role == Some(Role::Voter));
         if is_settled && !next.is_empty() && !must_ask {
-            return Ok(Next { members: next, position: None });
+            return Ok(next);
         }
         let updating = async {
             let client = kvstore::load_config(&self.store)?;
             membership::update(&client, self.peer_port, plan.promotion(), &mut next).await
         };
         match updating.await {
-            Ok(position) => Ok(Next { members: next, position: Some(position) }),
+            Ok(()) => Ok(next),
             Err(_) if plan.may_lack_majority() => {
                 let founder = plan.founder()?;
                 let node = founder.keys().next();
                 tracing::info!(node, members_before = plan.members.len(), "one member founds the store's cluster");
-                Ok(Next { members: founder, position: None })
+                Ok(founder)
             }
             Err(error) => Err(error),
         }
-    }
-}
-
-impl Memory {
-    async fn note(&mut self, position: Position, record: &Record, connection: &Connection) -> Result<()> {
-        let loss = self.position.or(record.position).and_then(|earlier| position.loss_since(earlier));
-        let is_other_store = record.position.is_none_or(|noted| noted.store_id != position.store_id);
-        let is_due = self.noted_at.is_none_or(|at| runtime::now() - at > NOTE_INTERVAL);
-        if loss.is_some() || is_other_store || (is_due && record.position != Some(position)) {
-            record.note(connection, position, loss).await?;
-            self.noted_at = Some(runtime::now());
-        }
-        self.position = Some(position);
-        Ok(())
     }
 }
 
@@ -241,15 +228,15 @@ impl Memory {
 async fn schedule(mut scheduler: Scheduler) {
     let mut said = None;
     loop {
-        warn_once(&mut said, scheduler.step().await);
+        warn_once(&mut said, CANNOT_PLACE, scheduler.step().await);
         runtime::sleep(EVERY).await;
     }
 }
 
-fn warn_once(said: &mut Option<String>, step: Result<()>) {
+fn warn_once(said: &mut Option<String>, effect: &str, step: Result<()>) {
     let problem = step.err().map(|error| format!("{error:#}"));
     if let Some(problem) = problem.as_ref().filter(|_| problem != *said) {
-        tracing::warn!("cannot place the store yet: {problem}");
+        tracing::warn!("{effect}: {problem}");
     }
     *said = problem;
 }

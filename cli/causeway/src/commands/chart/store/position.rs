@@ -1,6 +1,4 @@
-//! How far the store had come when the placer last read from it.
-//!
-//! Members cannot tell that all their disks were put back together. This is the only trace of the later writes.
+//! How far the store had come when the placer last looked at it.
 
 use serde::{Deserialize, Serialize};
 
@@ -17,12 +15,12 @@ impl Position {
         self.store_id == earlier.store_id && self.revision < earlier.revision
     }
 
-    /// What is lost if a store that works is here now, in words.
+    /// What is lost if the store's mark is here now, in words.
     pub(super) fn loss_since(self, earlier: Self) -> Option<String> {
         self.is_behind(earlier).then(|| {
             format!(
-                "the store had gone back from revision {} to {}, because its members came back with older disks",
-                earlier.revision, self.revision
+                "the store had gone back to before revision {}, because its members came back with older disks",
+                earlier.revision
             )
         })
     }

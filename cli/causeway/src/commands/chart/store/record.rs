@@ -8,8 +8,6 @@ use k8s::Connection;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::position::Position;
-
 const MEMBERS: &str = "causeway/members";
 /// The annotation with the node of a store that ran before there was a record. The chart writes it.
 const PINNED_BEFORE: &str = "causeway/pinned-before";
@@ -18,7 +16,6 @@ const PROBLEM: &str = "causeway/problem";
 const SHORTFALL: &str = "causeway/shortfall";
 /// The last time that the store has lost writes. It stays until somebody removes it.
 const LOSS: &str = "causeway/loss";
-const POSITION: &str = "causeway/position";
 /// The key that clients read.
 const ADDRESSES: &str = "store.address";
 
@@ -127,7 +124,6 @@ pub(super) struct Record {
     pub(super) pinned_before: Option<String>,
     /// A name for new members that no earlier one has had.
     pub(super) next_instance: String,
-    pub(super) position: Option<Position>,
     pub(super) tells_of_loss: bool,
     notes: Notes,
     path: String,
@@ -143,6 +139,11 @@ impl Member {
 
     pub(super) fn is_voter(&self) -> bool {
         self.role.map_or(self.is_founder(), |role| role == Role::Voter)
+    }
+
+    /// Whether the same ConfigMap has given out that [`Self::instance`].
+    pub(super) fn is_of_same_record(&self, instance: &str) -> bool {
+        self.instance.split('/').next() == instance.split('/').next()
     }
 
     /// Where it serves clients, if it does.
@@ -167,21 +168,14 @@ impl Record {
         let (version, pinned_before) = (text("resourceVersion").to_owned(), annotation(PINNED_BEFORE).map(Into::into));
         let [problem, shortfall] = [PROBLEM, SHORTFALL].map(|name| annotation(name).map(Into::into));
         let next_instance = format!("{}/{version}", text("uid"));
-        // The placer writes a damaged one anew.
-        let position = annotation(POSITION).and_then(|text| serde_json::from_str(text).ok());
         let notes = Notes { problem, shortfall };
         let tells_of_loss = annotation(LOSS).is_some();
-        Ok(Self { members, pinned_before, next_instance, position, tells_of_loss, notes, path, version })
+        Ok(Self { members, pinned_before, next_instance, tells_of_loss, notes, path, version })
     }
 
-    /// With the words for the writes that are lost, if it is behind an earlier one.
-    pub(super) async fn note(&self, connection: &Connection, position: Position, loss: Option<String>) -> Result<()> {
-        let mut annotations = json!({POSITION: serde_json::to_string(&position)?});
-        if let Some(loss) = loss {
-            annotations[LOSS] = dated(&loss).into();
-        }
-        let patch = json!({"metadata": {"annotations": annotations}});
-        connection.patch(&self.path, &patch).await.map(drop).context("record the revision of the store")
+    pub(super) async fn tell_loss(&self, connection: &Connection, loss: &str) -> Result<()> {
+        let patch = json!({"metadata": {"annotations": {LOSS: dated(loss)}}});
+        connection.patch(&self.path, &patch).await.map(drop).context("record that the store has lost writes")
     }
 
     pub(super) async fn tell(&self, connection: &Connection, notes: &Notes) -> Result<()> {
