@@ -6,10 +6,13 @@ use super::{FIRST, each_key};
 use crate::{
     core::{
         Failure,
-        auth::Principal,
+        auth::{AuthWrite, Principal, ROOT},
         state::{State, Write},
     },
-    pb::etcdserverpb::{DeleteRangeRequest, PutRequest},
+    pb::{
+        authpb::UserAddOptions,
+        etcdserverpb::{AuthUserAddRequest, AuthUserGrantRoleRequest, DeleteRangeRequest, PutRequest},
+    },
 };
 
 /// The changes, in this order.
@@ -20,6 +23,8 @@ pub struct Changes {
     pub deleted_prefixes: Vec<String>,
     /// Keys and their values.
     pub added: Vec<(String, Vec<u8>)>,
+    /// For data without users: adds root, without a password, and enables authentication.
+    pub admits_only_root: bool,
 }
 
 // === impl Changes ===
@@ -37,14 +42,24 @@ impl Changes {
         let puts = self.added.iter().map(|(key, value)| {
             Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
         });
+        let users = self.admits_only_root.then(only_root).into_iter().flatten().map(Write::Auth);
         // They stop the writes of clients, and only a store that works can end them.
         let alarms = std::mem::take(&mut state.alarms);
-        let mut writes = revokes.chain(deletes).chain(puts);
+        let mut writes = revokes.chain(deletes).chain(puts).chain(users);
         let applied =
             writes.try_for_each(|write| state.apply(runtime::now(), FIRST.1, &Principal::Store, &write).map(drop));
         state.alarms = alarms;
         applied
     }
+}
+
+fn only_root() -> [AuthWrite; 3] {
+    let options = Some(UserAddOptions { no_password: true });
+    [
+        AuthWrite::UserAdd(AuthUserAddRequest { name: ROOT.to_owned(), options, ..Default::default() }),
+        AuthWrite::UserGrantRole(AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }),
+        AuthWrite::Enable,
+    ]
 }
 
 fn leases_of(state: &State, prefix: &str) -> BTreeSet<i64> {
