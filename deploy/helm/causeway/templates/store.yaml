@@ -112,6 +112,7 @@ spec:
             - --port={{ $store.port }}
             - --peer-port={{ $store.peerPort }}
             {{- if $perNode }}
+            - --only-root-at-first
             - --revoked-list=causeway-store-users
             - --revoked-file=/etc/causeway/server/ca.revoked
             {{- end }}

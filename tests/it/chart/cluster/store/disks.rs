@@ -2,10 +2,11 @@
 
 use std::path::Path;
 
-use anyhow::{Result, ensure};
+use anyhow::{Context, Result, ensure};
 use testbed::wait_until;
 
 use super::pod::{Machine, Pod};
+use super::users::{WRITE, is_denied};
 use super::{CORE, Cluster, NODES, RECORD, SETTLE, empty_the_record, has_voters, members};
 
 /// Regression: the member that had been off founded the store. Returns the new placer.
@@ -91,7 +92,7 @@ pub(super) fn a_disk_from_when_it_was_alone_waits(
     b.kvstore("get after-the-image").map(drop)
 }
 
-/// Regression: the members agreed with each other, and nothing told of the lost writes. Returns the new placer.
+/// Regression: the members agreed with each other, and nothing told of the lost writes, least of all after new ones. Returns the new placer.
 pub(super) fn older_copies_of_all_disks_are_told(
     cluster: &Cluster,
     all: [&Machine; 3],
@@ -99,8 +100,10 @@ pub(super) fn older_copies_of_all_disks_are_told(
     placer: Pod,
 ) -> Result<Pod> {
     let [a, _, c] = all;
-    let note =
-        |name: &str| anyhow::Ok(cluster.api.get(&format!("{CORE}/{RECORD}"))?["metadata"]["annotations"][name].take());
+    let note = |object: &str, name: &str| {
+        anyhow::Ok(cluster.api.get(&format!("{CORE}/{object}"))?["metadata"]["annotations"][name].take())
+    };
+    let position = || note("configmaps/causeway-store-position", "causeway/position");
     let mut restart_after = |script: &str| {
         pods.iter_mut().for_each(Vec::clear);
         for (pod, machine) in pods.iter_mut().zip(all) {
@@ -112,24 +115,31 @@ pub(super) fn older_copies_of_all_disks_are_told(
     drop(placer);
     restart_after("cp -a $0 $0.copy")?;
     wait_until("the store takes a write", SETTLE, || a.kvstore("set --key after-the-copies --value lost"))?;
-    let before = note("causeway/position")?;
+    let before = position()?;
     let placer = c.start_placer()?;
     wait_until("the placer notes the revision", SETTLE, || {
-        ensure!(note("causeway/position")? != before);
+        ensure!(position()? != before);
         Ok(())
     })?;
     drop(placer);
     restart_after("rm -r $0; mv $0.copy $0")?;
+    for _ in 0..3 {
+        wait_until("new writes raise the revision", SETTLE, || a.kvstore("set --key after-the-return --value kept"))?;
+    }
     let placer = c.start_placer()?;
     wait_until("the loss is told", SETTLE, || {
-        let loss = note("causeway/loss")?;
-        ensure!(loss.as_str().is_some_and(|loss| loss.contains("the store had gone back from revision")), "{loss}");
+        let loss = note(RECORD, "causeway/loss")?;
+        ensure!(
+            loss.as_str().is_some_and(|loss| loss.contains("the store had gone back to before revision")),
+            "{loss}"
+        );
         Ok(())
     })?;
     has_voters(cluster, &all).map(|_| placer)
 }
 
-/// Regression: the disks were passed over without a word. The store is empty afterwards.
+/// Regressions: the disks were passed over without a word, and any certificate could write until there were users. The store is empty
+/// afterwards.
 pub(super) fn a_reinstall_on_new_nodes_is_told(
     cluster: &Cluster,
     all: [&Machine; 3],
@@ -143,12 +153,22 @@ pub(super) fn a_reinstall_on_new_nodes_is_told(
     let mut record = cluster.api.get(&path)?;
     record["metadata"]["annotations"].as_object_mut().map(|notes| notes.remove("causeway/loss"));
     cluster.api.request("PUT", &path, Some(&record.to_string()))?;
+    let founder = all[0];
+    std::fs::remove_dir_all(founder.data())?;
     for (pod, machine) in pods.iter_mut().zip(all) {
         cluster.api.delete(&format!("{NODES}/{}", machine.name))?;
         cluster.node(machine.name, &machine.address.to_string())?;
+        std::fs::write(machine.data().with_extension("instance"), "of-an-earlier-record/1")?;
         *pod = machine.start_store()?;
+        // The container that adds the users.
+        pod.pop();
     }
     let _placer = all[2].start_placer()?;
+    wait_until("root reaches the empty store", SETTLE, || founder.kvstore("set --key by-root --value x"))?;
+    is_denied(founder.kvstore_as("passing", WRITE)).context("with the certificate of a deleted Node")?;
+    for (pod, machine) in pods.iter_mut().zip(all) {
+        pod.push(machine.start_container(1)?);
+    }
     wait_until("the empty start is told", SETTLE, || {
         let loss = cluster.api.get(&path)?["metadata"]["annotations"]["causeway/loss"].take();
         ensure!(loss.as_str().is_some_and(|loss| loss.contains("no Node had the label")), "{loss}");

@@ -68,8 +68,11 @@ impl<'a> Machine<'a> {
     /// Starts a new pod of the store. Its second container runs only if nodes have their own users.
     pub(super) fn start_store(&self) -> Result<Vec<Pod>> {
         fs::write(self.home.join("announced/store.address"), "")?;
-        let start = |container| self.spawn(&self.cluster.api.kubeconfig(STORE), (STORE, container), &[]);
-        (0..=usize::from(self.has_own_user()?)).map(start).collect()
+        (0..=usize::from(self.has_own_user()?)).map(|container| self.start_container(container)).collect()
+    }
+
+    pub(super) fn start_container(&self, index: usize) -> Result<Pod> {
+        self.spawn(&self.cluster.api.kubeconfig(STORE), (STORE, index), &[])
     }
 
     pub(super) fn start_placer(&self) -> Result<Pod> {

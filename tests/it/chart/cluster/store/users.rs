@@ -8,7 +8,7 @@ use super::pod::Machine;
 use super::{CORE, Cluster, NODES, SETTLE};
 
 pub(super) const PER_NODE: &str = "store.users.perNode=true";
-const WRITE: &str = "set --key cilium/test --value x";
+pub(super) const WRITE: &str = "set --key cilium/test --value x";
 
 /// Regression: all nodes had one certificate, and the placer had the key of root. The placer runs on the last machine.
 pub(super) fn each_node_has_its_own(cluster: &Cluster, [a, b, c]: [&Machine; 3]) -> Result<()> {
@@ -86,7 +86,7 @@ fn may_write(machine: &Machine, user: &str, is_allowed: bool) -> Result<()> {
     })
 }
 
-fn is_denied(result: Result<String>) -> Result<()> {
+pub(super) fn is_denied(result: Result<String>) -> Result<()> {
     let refusal = format!("{:#}", result.err().context("it is allowed")?);
     ensure!(refusal.contains("permission denied"), "{refusal}");
     Ok(())

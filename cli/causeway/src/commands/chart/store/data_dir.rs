@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context, Result};
 use bootstrap::files;
 use kvstore_server::RecoverError;
-use kvstore_server::snapshot::Changes;
+use kvstore_server::snapshot::{self, Changes, Restore};
 
 use super::record::{Loss, Member, Origin, Snapshot};
 use super::standing::Data;
@@ -60,6 +60,25 @@ pub(super) fn take(dir: &Path, own: &mut Member) -> Result<()> {
     files::write(&instance_file(dir), &own.instance, files::PRIVATE)
 }
 
+/// Creates the data of an empty store, if there is none. Without users it would let each certificate of its authority do everything.
+pub(super) fn create_with_only_root(dir: &Path) -> Result<()> {
+    if dir.exists() {
+        return Ok(());
+    }
+    let new = dir.with_extension("new");
+    files::remove(&new)?;
+    let changes = Changes { admits_only_root: true, ..Changes::default() };
+    snapshot::restore_empty(&Restore { data_dir: new.clone(), changes, ..Restore::default() })
+        .with_context(|| format!("create an empty store in {}", new.display()))?;
+    fs::rename(&new, dir).with_context(|| format!("put {} in place", new.display()))
+}
+
+/// Whether the directory has a member's data that no member of this installation has had.
+pub(super) fn is_of_other_installation(dir: &Path, recorded: &Member) -> Result<bool> {
+    let instance = files::read(&instance_file(dir))?.unwrap_or_default();
+    Ok(kvstore_server::has_member(dir).unwrap_or(false) && !recorded.is_of_same_record(&instance))
+}
+
 fn set_aside(dir: &Path, aside: &Path) -> Result<()> {
     if !dir.exists() {
         return Ok(());
@@ -105,8 +124,6 @@ fn go_on_alone(dir: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
 
 #[cfg(test)]
 mod tests {
-    use kvstore_server::snapshot::{self, Restore};
-
     use super::super::record::Role;
     use super::*;
 
@@ -167,6 +184,21 @@ mod tests {
         take(&dir, &mut founder()).unwrap();
         assert!(snapshot::keys_of_stopped(&dir, &[IDENTITY.to_owned()]).unwrap().by_name.is_empty());
         assert_eq!(stored_identities(&dir, &"east".parse().unwrap()), [model::NumericIdentity::new(300)].into());
+    }
+
+    #[test]
+    fn only_data_from_another_record_is_of_another_installation() {
+        let folder = tempfile::tempdir().unwrap();
+        let dir = folder.path().join("data");
+        let joining = Member { instance: "second/9".to_owned(), ..Member::default() };
+        let is_other = || is_of_other_installation(&dir, &joining).unwrap();
+        assert!(!is_other(), "there is no data");
+        restore_into(&dir);
+        assert!(is_other(), "somebody has restored it");
+        for (instance, expected) in [("first/9", true), ("second/3", false)] {
+            fs::write(instance_file(&dir), instance).unwrap();
+            assert_eq!(is_other(), expected, "{instance}");
+        }
     }
 
     /// Regression: it began empty, while the status said that the store went on from its disk.

@@ -14,7 +14,7 @@ use tokio::process::{Child, Command};
 
 use super::membership::url;
 use super::node::LABEL;
-use super::record::{Loss, Members, Origin, Record, Role, Snapshot};
+use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
 use super::revoked::RevokedNames;
 use super::standing::{Data, Standing};
 use super::{data_dir, disk, own_address};
@@ -44,6 +44,9 @@ pub(crate) struct Serve {
     data_dir: PathBuf,
     #[command(flatten)]
     revoked: RevokedNames,
+    /// Let a store that begins empty serve only the user root, until that has added others
+    #[arg(long)]
+    only_root_at_first: bool,
     /// Further flags of `causeway kvstore serve`
     #[arg(last = true)]
     flags: Vec<String>,
@@ -135,7 +138,6 @@ impl Serve {
             Data::Own if own.loss.is_none() && self.is_outgrown(&record.members) => Data::Outgrown,
             data => data,
         };
-        let mut loss = None;
         match Standing::of(own, data, address) {
             Standing::ReplacesStore => own.snapshot = Some(Snapshot::InPlace),
             Standing::Lost => tokio::task::block_in_place(|| reader.report(&self.data_dir, own)),
@@ -144,14 +146,20 @@ impl Serve {
                     if own.is_founder() {
                         self.revoked.check_are_known(connection, &self.record.namespace).await?;
                     }
-                    loss = self.loss_by_start(own.origin).filter(|_| !record.tells_of_loss);
+                    // Once the data is set aside, nothing would remind of it.
+                    if let Some(loss) = self.loss_by_start(own, &record)? {
+                        record.tell_loss(connection, &loss).await?;
+                    }
                     data_dir::take(&self.data_dir, own)?;
+                }
+                if own.origin == Origin::Nothing && self.only_root_at_first {
+                    data_dir::create_with_only_root(&self.data_dir)?;
                 }
                 own.address = Some(address);
             }
         }
         let own = own.clone();
-        record.write_with(connection, &members, loss).await?;
+        record.write(connection, &members).await?;
         match own.loss {
             _ if own.snapshot == Some(Snapshot::InPlace) => {
                 bail!("a snapshot was restored here, so the placer must found the store anew with it")
@@ -167,14 +175,15 @@ impl Serve {
     }
 
     /// The placer knows nothing of the disk of a Node that was registered anew.
-    fn loss_by_start(&self, origin: Origin) -> Option<String> {
-        let has_data = kvstore_server::has_member(&self.data_dir).unwrap_or(false);
-        (origin == Origin::Nothing && has_data).then(|| {
+    fn loss_by_start(&self, own: &Member, record: &Record) -> Result<Option<String>> {
+        let began_empty = record.members.values().any(|member| member.origin == Origin::Nothing);
+        let is_untold = began_empty && !record.tells_of_loss;
+        Ok((is_untold && data_dir::is_of_other_installation(&self.data_dir, own)?).then(|| {
             format!(
                 "the store began empty, because no Node had the label {LABEL}. The earlier data of {} is in data.before-move there",
                 self.node_name
             )
-        })
+        }))
     }
 
     fn is_outgrown(&self, members: &Members) -> bool {
