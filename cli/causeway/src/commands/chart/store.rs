@@ -24,6 +24,7 @@ mod restore;
 mod revoked;
 mod scheduler;
 mod serve;
+mod stalls;
 mod standing;
 mod survey;
 mod witness;

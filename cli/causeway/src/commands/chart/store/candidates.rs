@@ -7,6 +7,7 @@ use k8s::Connection;
 
 use super::node::{self, CONTROL_PLANE, LABEL, Node, Nodes, Selector, ZONE};
 use super::record::Members;
+use super::stalls::Stalls;
 use super::workload::Workload;
 
 /// Workers in one list.
@@ -16,6 +17,7 @@ pub(super) struct Candidates<'a> {
     pub(super) connection: &'a Connection,
     pub(super) selector: &'a Selector,
     pub(super) workload: &'a Workload<'a>,
+    pub(super) stalls: &'a Stalls,
     /// The most members that there should be.
     pub(super) limit: usize,
 }
@@ -66,6 +68,11 @@ impl Candidates<'_> {
     }
 
     async fn list(&self, query: &str) -> Result<Nodes> {
-        node::list(self.connection, query, self.selector, |name| self.workload.has_pod_on(name)).await
+        let mut nodes =
+            node::list(self.connection, query, self.selector, |name| self.workload.has_pod_on(name)).await?;
+        for (name, node) in &mut nodes {
+            node.is_avoided = self.stalls.avoids(name);
+        }
+        Ok(nodes)
     }
 }

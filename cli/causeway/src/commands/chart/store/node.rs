@@ -26,6 +26,8 @@ pub(super) struct Node {
     pub(super) is_down: bool,
     /// It is cordoned or being removed, or a new pod of the store could not start here.
     pub(super) is_leaving: bool,
+    /// A new member has lately failed to start here.
+    pub(super) is_avoided: bool,
     pub(super) is_worker: bool,
     /// Somebody keeps it for other work.
     pub(super) is_tainted: bool,
@@ -70,6 +72,7 @@ impl Node {
         is_excluded: true,
         is_down: false,
         is_leaving: true,
+        is_avoided: false,
         is_worker: true,
         is_tainted: false,
         lacks_label: false,
@@ -101,6 +104,7 @@ impl Node {
             is_excluded: is_other || is_revoked || !selector.node_label.iter().all(has),
             is_down,
             is_leaving: is_being_removed(object) || takes_no_pod,
+            is_avoided: false,
             is_worker: labels[CONTROL_PLANE].is_null(),
             is_tainted,
             lacks_label: labels[LABEL] != "true",
@@ -115,7 +119,7 @@ impl Node {
 
     /// Whether a new member may start here.
     pub(super) fn is_usable(&self) -> bool {
-        !(self.is_excluded || self.is_down || self.is_leaving)
+        !(self.is_excluded || self.is_down || self.is_leaving || self.is_avoided)
     }
 }
 

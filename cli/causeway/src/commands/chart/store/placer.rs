@@ -13,6 +13,7 @@ use super::node::{Node, Nodes, Selector};
 use super::plan::{Plan, with_other_disks};
 use super::record::{Members, Notes, Record, Role};
 use super::scheduler::Scheduler;
+use super::stalls::Stalls;
 use super::witness::Witness;
 use super::workload::Workload;
 use super::{membership, survey};
@@ -72,6 +73,7 @@ struct Memory {
     at_stake_since: Option<Instant>,
     /// When the store itself was last compared with the record.
     checked_at: Option<Instant>,
+    stalls: Stalls,
     witness: Option<Witness>,
     /// Why the witness could not look the last time.
     said: Option<String>,
@@ -129,9 +131,10 @@ impl Placer {
         let must_ask = is_due || memory.failing_since.is_some();
         let mut answers = if must_ask { self.ask(&memory.members, ASKING).await } else { Vec::new() };
         let known = survey::judge(&memory.members, &answers);
+        memory.stalls.update(runtime::now(), &known, memory.failing_since.is_none());
         let workload = Workload::read(connection, namespace).await?;
         let (selector, limit) = (&self.selector, self.members.into());
-        let candidates = Candidates { connection, selector, workload: &workload, limit };
+        let candidates = Candidates { connection, selector, workload: &workload, stalls: &memory.stalls, limit };
         let existing = candidates.read(&known, record.pinned_before.as_ref()).await?;
         if known.keys().any(|name| !existing.contains_key(name)) {
             answers = self.ask(&known, ASKING_WITHOUT_NODE).await;
@@ -183,7 +186,8 @@ impl Placer {
         let stuck = stuck.map(|stuck| {
             coming_loss.or_else(|| plan.awaited()).into_iter().chain([stuck]).collect::<Vec<_>>().join("; ")
         });
-        record.tell(connection, &Notes { problem: missing.clone().or(stuck), shortfall: plan.shortfall() }).await?;
+        let problem = missing.clone().or(stuck).or_else(|| memory.stalls.problem(runtime::now(), members));
+        record.tell(connection, &Notes { problem, shortfall: plan.shortfall() }).await?;
         match missing {
             Some(missing) => bail!(missing),
             None => next.map(drop),

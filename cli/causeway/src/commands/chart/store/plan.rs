@@ -178,7 +178,7 @@ impl Plan<'_> {
         let Some(node) = self.nodes.get(name) else { return true };
         let has_nothing = member.role != Some(Role::Voter) && member.origin != Origin::OwnDisk;
         let is_evicted = node.lacks_pod && self.evictable().iter().any(|evictable| *evictable == name);
-        let is_replaced = (is_evicted || (node.is_down && has_nothing)) && self.has_replacement();
+        let is_replaced = (is_evicted || ((node.is_down || node.is_avoided) && has_nothing)) && self.has_replacement();
         member.loss.is_some() || self.is_given_up(node) || self.is_shut_out(name) || is_replaced
     }
 

@@ -34,7 +34,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         let role = has("voter").then_some(Role::Voter).or(has("learner").then_some(Role::Learner));
         if !has("deleted") {
             let has_pod = role.is_some() && !has("drained") && !has("evicted");
-            all.insert(name.to_owned(), Node::of(&object, &selector, has_pod));
+            all.insert(name.to_owned(), Node { is_avoided: has("avoided"), ..Node::of(&object, &selector, has_pod) });
         }
         if role.is_some() || has("founding") || has("resuming") || has("asked") {
             let loss = has("wiped").then_some(Loss::Data).or(has("readdressed").then_some(Loss::Mismatch));
@@ -145,6 +145,9 @@ fn it_grows_to_an_odd_number_on_the_control_plane() {
         (5, "a voter, b, c, d", "ab+c+"),
         (5, "a voter, b voter, c voter, d, e, f", "abcd+e+"),
         (1, "a voter, b, c", "a"),
+        (3, "a voter, b learner, c asked avoided, d", "ab"),
+        (3, "a voter, b learner, c avoided, d", "abd+"),
+        (3, "a voter, b learner, c asked avoided", "abc"),
         (3, "a voter control, b voter control, c", "ab"),
         (3, "a voter control, b voter control, c, d control", "abd+"),
     ]);
