@@ -102,6 +102,10 @@ impl Auth {
         self.revision
     }
 
+    pub(crate) fn user_names(&self) -> impl Iterator<Item = &str> {
+        self.users.keys().map(String::as_str)
+    }
+
     /// Accounted bytes.
     pub(crate) fn size(&self) -> u64 {
         self.bytes

@@ -6,12 +6,14 @@ use super::{FIRST, each_key};
 use crate::{
     core::{
         Failure,
-        auth::{AuthWrite, Principal, ROOT},
+        auth::{Auth, AuthWrite, Principal, ROOT},
         state::{State, Write},
     },
     pb::{
         authpb::UserAddOptions,
-        etcdserverpb::{AuthUserAddRequest, AuthUserGrantRoleRequest, DeleteRangeRequest, PutRequest},
+        etcdserverpb::{
+            AuthUserAddRequest, AuthUserDeleteRequest, AuthUserGrantRoleRequest, DeleteRangeRequest, PutRequest,
+        },
     },
 };
 
@@ -23,8 +25,9 @@ pub struct Changes {
     pub deleted_prefixes: Vec<String>,
     /// Keys and their values.
     pub added: Vec<(String, Vec<u8>)>,
-    /// For data without users: adds root, without a password, and enables authentication.
-    pub admits_only_root: bool,
+    pub deleted_user_prefixes: Vec<String>,
+    /// A user root that is missing for that is added without a password.
+    pub enables_auth: bool,
 }
 
 // === impl Changes ===
@@ -42,7 +45,7 @@ impl Changes {
         let puts = self.added.iter().map(|(key, value)| {
             Write::Put(PutRequest { key: key.clone().into(), value: value.clone().into(), ..PutRequest::default() })
         });
-        let users = self.admits_only_root.then(only_root).into_iter().flatten().map(Write::Auth);
+        let users = self.of_users(&state.auth).into_iter().map(Write::Auth);
         // They stop the writes of clients, and only a store that works can end them.
         let alarms = std::mem::take(&mut state.alarms);
         let mut writes = revokes.chain(deletes).chain(puts).chain(users);
@@ -51,15 +54,27 @@ impl Changes {
         state.alarms = alarms;
         applied
     }
-}
 
-fn only_root() -> [AuthWrite; 3] {
-    let options = Some(UserAddOptions { no_password: true });
-    [
-        AuthWrite::UserAdd(AuthUserAddRequest { name: ROOT.to_owned(), options, ..Default::default() }),
-        AuthWrite::UserGrantRole(AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }),
-        AuthWrite::Enable,
-    ]
+    fn of_users(&self, auth: &Auth) -> Vec<AuthWrite> {
+        let is_deleted = |name: &&str| self.deleted_user_prefixes.iter().any(|prefix| name.starts_with(prefix));
+        let delete = |name: &str| AuthWrite::UserDelete(AuthUserDeleteRequest { name: name.to_owned() });
+        let mut writes: Vec<_> = auth.user_names().filter(is_deleted).map(delete).collect();
+        if !self.enables_auth {
+            return writes;
+        }
+        if auth.user_names().all(|name| name != ROOT) {
+            let options = Some(UserAddOptions { no_password: true });
+            writes.push(AuthWrite::UserAdd(AuthUserAddRequest {
+                name: ROOT.to_owned(),
+                options,
+                ..Default::default()
+            }));
+        }
+        writes
+            .push(AuthWrite::UserGrantRole(AuthUserGrantRoleRequest { user: ROOT.to_owned(), role: ROOT.to_owned() }));
+        writes.push(AuthWrite::Enable);
+        writes
+    }
 }
 
 fn leases_of(state: &State, prefix: &str) -> BTreeSet<i64> {

@@ -35,6 +35,9 @@ pub enum ChartUser {
 }
 
 impl ChartUser {
+    /// The name of each begins with one of these.
+    pub const PREFIXES: [&str; 3] = [NODE_PREFIX, PLACER_PREFIX, SHARED];
+
     /// The common name of its certificate.
     pub fn name(&self) -> String {
         match self {

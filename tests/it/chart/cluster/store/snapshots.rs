@@ -62,7 +62,11 @@ pub(super) fn a_restore_leaves_one_store(cluster: &Cluster, all: [&Machine; 3], 
     std::fs::remove_dir_all(c.data())?;
     std::fs::remove_file(c.data().with_extension("instance"))?;
     c.causeway(&format!("kvstore snapshot restore {snapshot} --data-dir={DATA}"))?;
-    pods[2] = c.start_store()?;
+    // Regression: the users of Nodes that had been deleted since could write until the second container removed them.
+    pods[2] = vec![c.start_container(0)?];
+    let users = testbed::wait_until("the restored member serves root", super::SETTLE, || c.kvstore("user list"))?;
+    ensure!(users.trim() == "root", "it has the snapshot's users: {users}");
+    pods[2].push(c.start_container(1)?);
     is_restored(before).context("by hand")
 }
 

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context, Result};
-use bootstrap::files;
+use bootstrap::{ChartUser, files};
 use kvstore_server::RecoverError;
 use kvstore_server::snapshot::{self, Changes, Restore};
 
@@ -12,6 +12,28 @@ use super::record::{Loss, Member, Origin, Snapshot};
 use super::standing::Data;
 use super::{disk, restore};
 use crate::commands::cluster_snapshot::{reserve, stale_state_of_member, stored_cluster, stored_identities};
+
+/// Whom a store serves from its founding until the pod's second container has set its users up.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum FirstUsers {
+    /// Those of its data, or anybody if that has none.
+    AsStored,
+    /// None of the chart's others, since the data may have those of deleted Nodes.
+    Root,
+}
+
+impl FirstUsers {
+    fn beside(self, changes: Changes) -> Changes {
+        match self {
+            Self::AsStored => changes,
+            Self::Root => Changes {
+                deleted_user_prefixes: ChartUser::PREFIXES.map(str::to_owned).into(),
+                enables_auth: true,
+                ..changes
+            },
+        }
+    }
+}
 
 /// It names the member whose data the directory has. It lies beside that, so that it stays when a snapshot is restored.
 pub(super) fn instance_file(dir: &Path) -> PathBuf {
@@ -44,16 +66,16 @@ pub(super) fn compare(dir: &Path, recorded: &Member, is_damaged: bool, reader: &
 
 /// Leaves in the directory only what a new member may start from. A founder without the data that it was chosen for gets a loss, so
 /// that the placer tells of an empty start.
-pub(super) fn take(dir: &Path, own: &mut Member) -> Result<()> {
+pub(super) fn take(dir: &Path, own: &mut Member, users: FirstUsers) -> Result<()> {
     let (staged, aside) = (restore::staged(dir), dir.with_extension("before-move"));
     // Once it is moved, a run that was cut short finds it as the node's own data.
     if own.snapshot == Some(Snapshot::Accepted) && staged.exists() {
         set_aside(dir, &aside)?;
-        name_replaced_store(&staged, &aside, &own.replaces)?;
+        name_replaced_store(&staged, &aside, &own.replaces, users)?;
         fs::rename(&staged, dir).with_context(|| format!("put {} in place", staged.display()))?;
     } else if own.origin != Origin::OwnDisk {
         set_aside(dir, &aside)?;
-    } else if !go_on_alone(dir, &own.replaces).with_context(|| format!("go on from {}", dir.display()))? {
+    } else if !go_on_alone(dir, &own.replaces, users).with_context(|| format!("go on from {}", dir.display()))? {
         own.loss = Some(Loss::Data);
         return Ok(());
     }
@@ -67,7 +89,7 @@ pub(super) fn create_with_only_root(dir: &Path) -> Result<()> {
     }
     let new = dir.with_extension("new");
     files::remove(&new)?;
-    let changes = Changes { admits_only_root: true, ..Changes::default() };
+    let changes = FirstUsers::Root.beside(Changes::default());
     snapshot::restore_empty(&Restore { data_dir: new.clone(), changes, ..Restore::default() })
         .with_context(|| format!("create an empty store in {}", new.display()))?;
     fs::rename(&new, dir).with_context(|| format!("put {} in place", new.display()))
@@ -89,7 +111,7 @@ fn set_aside(dir: &Path, aside: &Path) -> Result<()> {
 }
 
 /// Members that do not hear of the restore from the API server then stop when they call the restored one.
-fn name_replaced_store(staged: &Path, former: &Path, recorded: &[u64]) -> Result<()> {
+fn name_replaced_store(staged: &Path, former: &Path, recorded: &[u64], users: FirstUsers) -> Result<()> {
     let mut replaced = kvstore_server::inspect(former).map(|stored| stored.cluster_ids).unwrap_or_default();
     replaced.extend(recorded);
     // Pods that run have the identities of the replaced data.
@@ -97,12 +119,12 @@ fn name_replaced_store(staged: &Path, former: &Path, recorded: &[u64]) -> Result
         let numbers = [staged, former].into_iter().flat_map(|dir| stored_identities(dir, &cluster));
         reserve(&cluster, &numbers.collect())
     });
-    let changes = Changes { added: reservation.into_iter().collect(), ..Changes::default() };
+    let changes = users.beside(Changes { added: reservation.into_iter().collect(), ..Changes::default() });
     kvstore_server::force_new_cluster(staged, &replaced, &changes).context("name the store that the snapshot replaces")
 }
 
 /// Returns false if there is nothing to go on from. The data of a removed member may be far older than what its cluster had in the end.
-fn go_on_alone(dir: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
+fn go_on_alone(dir: &Path, replaced: &[u64], users: FirstUsers) -> Result<bool, RecoverError> {
     // A look would create the directory, which would then take the place of the data that was set aside before.
     if !dir.exists() {
         return Ok(false);
@@ -118,7 +140,7 @@ fn go_on_alone(dir: &Path, replaced: &[u64]) -> Result<bool, RecoverError> {
         replaced.extend(stored.cluster_ids);
     }
     let stale = |cluster| stale_state_of_member(&cluster, &stored_identities(dir, &cluster));
-    let changes = stored_cluster(dir).map(stale).unwrap_or_default();
+    let changes = users.beside(stored_cluster(dir).map(stale).unwrap_or_default());
     kvstore_server::force_new_cluster(dir, &replaced, &changes).map(|()| true)
 }
 
@@ -152,7 +174,7 @@ mod tests {
         assert_eq!(found(&voter), Data::Earlier);
         restore_into(&dir);
         assert_eq!([&voter, &wiped, &joining].map(found), [Data::Restored, Data::Restored, Data::Earlier]);
-        take(&dir, &mut founder()).unwrap();
+        take(&dir, &mut founder(), FirstUsers::Root).unwrap();
         assert_eq!(found(&voter), Data::Earlier, "it has been a member's since");
         // Regression: such a copy of an earlier only member took the place of a store that worked.
         fs::write(instance_file(&dir), &voter.instance).unwrap();
@@ -167,7 +189,7 @@ mod tests {
         let mut own = Member { id: Some(1), role: Some(Role::Voter), ..Member::default() };
         let mut reader = disk::Reader::default();
         restore_into(&dir);
-        take(&dir, &mut founder()).unwrap();
+        take(&dir, &mut founder(), FirstUsers::Root).unwrap();
         reader.report(&dir, &mut own);
         assert!(own.disk.as_ref().is_some_and(|disk| !disk.is_just_restored));
         fs::remove_dir_all(&dir).unwrap();
@@ -181,7 +203,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let dir = folder.path().join("data");
         restore_into(&dir);
-        take(&dir, &mut founder()).unwrap();
+        take(&dir, &mut founder(), FirstUsers::Root).unwrap();
         assert!(snapshot::keys_of_stopped(&dir, &[IDENTITY.to_owned()]).unwrap().by_name.is_empty());
         assert_eq!(stored_identities(&dir, &"east".parse().unwrap()), [model::NumericIdentity::new(300)].into());
     }
@@ -206,7 +228,7 @@ mod tests {
     fn a_founder_without_its_data_reports_that() {
         let folder = tempfile::tempdir().unwrap();
         let mut own = founder();
-        take(&folder.path().join("data"), &mut own).unwrap();
+        take(&folder.path().join("data"), &mut own, FirstUsers::Root).unwrap();
         assert_eq!(own.loss, Some(Loss::Data));
     }
 }

@@ -12,6 +12,7 @@ use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use tokio::process::{Child, Command};
 
+use super::data_dir::FirstUsers;
 use super::membership::url;
 use super::node::LABEL;
 use super::record::{Loss, Member, Members, Origin, Record, Role, Snapshot};
@@ -44,7 +45,7 @@ pub(crate) struct Serve {
     data_dir: PathBuf,
     #[command(flatten)]
     revoked: RevokedNames,
-    /// Let a store that begins empty serve only the user root, until that has added others
+    /// Let a store that is founded here serve no node until the user root has added it
     #[arg(long)]
     only_root_at_first: bool,
     /// Further flags of `causeway kvstore serve`
@@ -150,7 +151,7 @@ impl Serve {
                     if let Some(loss) = self.loss_by_start(own, &record)? {
                         record.tell_loss(connection, &loss).await?;
                     }
-                    data_dir::take(&self.data_dir, own)?;
+                    data_dir::take(&self.data_dir, own, self.first_users())?;
                 }
                 if own.origin == Origin::Nothing && self.only_root_at_first {
                     data_dir::create_with_only_root(&self.data_dir)?;
@@ -184,6 +185,10 @@ impl Serve {
                 self.node_name
             )
         }))
+    }
+
+    fn first_users(&self) -> FirstUsers {
+        if self.only_root_at_first { FirstUsers::Root } else { FirstUsers::AsStored }
     }
 
     fn is_outgrown(&self, members: &Members) -> bool {
