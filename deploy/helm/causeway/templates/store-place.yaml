@@ -46,8 +46,8 @@ each, and the pods add their addresses, which clients watch. None of this needs 
   {{- end }}
 {{- end }}
 {{- /* The first pod goes to any node with the label, before the placer can take that away. */}}
-{{- if .Release.IsInstall }}
-  {{- range $node := .Values.store.users.revokedNodes }}
+{{- if and (include "causeway.storeAnnounces" .) (not $record) }}
+  {{- range $node := without .Values.store.users.revokedNodes $pinnedBefore }}
     {{- if lookup "v1" "Node" "" $node | dig "metadata" "labels" "causeway/store" "" }}
       {{- fail (printf "store.users.revokedNodes has %s, which still has the label of a member, and would get the store's keys. To give up its disk, run `kubectl label node %s causeway/store-`. To have it hand its data over, revoke it after the installation" $node $node) }}
     {{- end }}

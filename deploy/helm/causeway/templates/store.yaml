@@ -81,6 +81,14 @@ spec:
       topologySpreadConstraints:
         - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {k8s-app: causeway-store}}}
       {{- end }}
+      {{- /* Without a cluster the chart cannot see a label that a revoked node has kept. The price is a rollout with each revocation. */}}
+      {{- if and $announces $store.users.revokedNodes (include "causeway.isOffline" .) }}
+        {{- $affinity := include "causeway.affinityAvoiding" (list $place.affinity $store.users.revokedNodes) | fromJson }}
+        {{- $required := $affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution }}
+        {{- $handsOver := list (dict "key" "causeway/store-handing-over" "operator" "In" "values" (list "true")) }}
+        {{- $_ := set $required "nodeSelectorTerms" (append $required.nodeSelectorTerms (dict "matchExpressions" $handsOver)) }}
+        {{- $_ := set $place "affinity" $affinity }}
+      {{- end }}
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
       {{- if $announces }}
       serviceAccountName: causeway-store

@@ -101,7 +101,7 @@ fn decide<'a>(pods: &[Value], nodes: &'a Nodes, is_just_bound: impl Fn(&str) -> 
     let place = |(name, node): (&'a String, &Node)| {
         let on_node = pods.iter().filter(|pod| pod["spec"]["nodeName"] == **name);
         let (ended, running): (Vec<_>, Vec<_>) = on_node.partition(|pod| has_ended(pod));
-        if running.iter().any(|pod| !is_deleted(pod)) {
+        if running.iter().any(|pod| !is_deleted(pod)) || (node.is_revoked && !node.is_handing_over) {
             return None;
         }
         // Other taints decide only where new members go: one that keeps its label is needed, if only to hand its data over.
@@ -173,6 +173,11 @@ mod tests {
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), NoNode]);
         nodes.insert("up".to_owned(), Node { has_learner: true, ..plain.clone() });
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), Wait]);
+        for (is_handing_over, wanted) in [(false, NoNode), (true, Bind("revoked"))] {
+            let nodes =
+                Nodes::from([("revoked".to_owned(), Node { is_revoked: true, is_handing_over, ..plain.clone() })]);
+            assert_eq!(decide(&pods[2..3], &nodes, |_| false), [wanted]);
+        }
         // Regression: the only member got no pod on a node with a taint, so it could not hand its data over.
         let nodes = Nodes::from([("kept".to_owned(), Node { is_tainted: true, ..plain })]);
         assert_eq!(decide(&pods[2..3], &nodes, |_| false), [Bind("kept")]);
