@@ -203,8 +203,16 @@ impl Plan<'_> {
         match self.members.len() {
             1 => is_overdue && node.is_excluded && self.has_replacement(),
             FEW => is_overdue && node.is_down && (node.is_excluded || has_other_disk),
-            _ => false,
+            _ => is_overdue && node.is_down && node.is_excluded && self.waits_for_excluded_nodes(),
         }
+    }
+
+    /// Whether the store has no majority without voters on nodes that are both excluded and down.
+    fn waits_for_excluded_nodes(&self) -> bool {
+        let voters = self.members.iter().filter(|(_, member)| member.is_voter()).map(|(name, _)| self.nodes.get(name));
+        let (awaited, others): (Vec<_>, Vec<_>) =
+            voters.partition(|node| node.is_some_and(|node| node.is_excluded && node.is_down));
+        others.len() <= awaited.len()
     }
 
     fn has_replacement(&self) -> bool {

@@ -429,6 +429,9 @@ fn the_only_disk_is_given_up_only_for_the_values_and_with_a_warning() {
         (1, "a voter down windows silent, b", "b!"),
         (3, "a voter down cordoned silent, b voter down cordoned, c", "abc+"),
         (3, "a voter down cordoned silent, b voter #5, c", "b="),
+        (3, "a voter down revoked silent, b voter down revoked, c voter #5", "c="),
+        (3, "a voter down revoked, b voter down revoked, c voter #5", "ac"),
+        (3, "a voter down revoked silent, b voter down, c voter #5", "bc"),
     ]);
     assert!(with_plan(1, "a voter down, b", |plan| plan.awaited()).unwrap().contains("waits for a"));
     assert!(with_plan(1, "a voter gpu NoExecute evictable, b", |plan| plan.awaited()).unwrap().contains("taint"));
