@@ -62,13 +62,16 @@ metadata: {{- include "causeway.metadata" (list . "causeway-store-address") | ni
   annotations: {causeway/pinned-before: {{ quote . }}}
   {{- end }}
 ---
-# The placer notes here how far the store has come.
+{{- $kept := ternary dict (include "causeway.kept" . | fromJson) .Values.store.uninstall }}
+# The placer notes here how far the store has come. That stays as long as the data.
 apiVersion: v1
 kind: ConfigMap
 metadata: {{- include "causeway.metadata" (list . "causeway-store-position") | nindent 2 }}
+  {{- with $kept }}
+  annotations: {{ toJson . }}
+  {{- end }}
 ---
 {{- /* After a rollback, pods of the store may still name this account. */}}
-{{- $kept := ternary dict (include "causeway.kept" . | fromJson) .Values.store.uninstall }}
 {{ include "causeway.serviceAccount" (dict "root" . "name" "causeway-store" "annotations" $kept) }}
 ---
 {{ include "causeway.role" (dict "root" . "kind" "ClusterRole" "name" "causeway-store") }}

@@ -52,6 +52,8 @@ pub(super) fn an_install_can_follow_an_uninstall_at_once(cluster: &Cluster) -> R
                   bgpControlPlane.secretsNamespace.create=true,bgpControlPlane.secretsNamespace.name=passwords";
     cluster.install(values)?;
     cluster.api.helm(&["uninstall", "causeway"])?;
+    let position = cluster.api.get(&format!("{CORE}/configmaps/causeway-store-position"));
+    position.context("a disk could now go back without a notice")?;
     // Regression: the store's first pod brought the keys to a revoked node.
     let labels = json!({"causeway/store": "true"});
     cluster.apply(&[json!({"apiVersion": "v1", "kind": "Node", "metadata": {"name": "former", "labels": labels}})])?;
