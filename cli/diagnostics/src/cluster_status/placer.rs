@@ -11,7 +11,7 @@ use super::workload::Workload;
 const RECORD: &str = "causeway-store-address";
 
 const STORE: &str = "causeway-store";
-const PLACER: &str = "causeway-store-placer";
+pub(super) const PLACER: &str = "causeway-store-placer";
 
 /// Whether the pods of a workload run the members that the placer chooses.
 pub(super) fn is_needed_by(workload: &Value) -> bool {

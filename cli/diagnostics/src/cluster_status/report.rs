@@ -4,6 +4,7 @@ use cli_support::abridge::{REASON, first, shorten};
 use cli_support::output::{Tone, paint, visible};
 use serde::Serialize;
 
+use super::placer::PLACER;
 use super::workload::{Messages, Workload};
 
 /// The parts of an installation: a title, the name of the workload, and what its absence means.
@@ -101,17 +102,20 @@ impl Report {
         missing.chain(self.lines(|it| &it.errors, verbose)).collect()
     }
 
-    /// Pods with the same message share a line.
+    /// Pods with the same message share a line. The placer's comes first and whole: it is the cause of many, and may announce a loss.
     fn lines(&self, of: fn(&Workload) -> &Messages, verbose: bool) -> Vec<String> {
         let line = |(message, places): (&String, &Vec<String>)| {
             let (message, more) = (visible(message), places.len() - 1);
             match verbose {
                 true => format!("{}: {message}", places.join(", ")),
+                false if places[0] == PLACER => format!("{PLACER}: {message}"),
                 false if more == 0 => format!("{}: {}", places[0], shorten(&message, REASON)),
                 false => format!("{} and {more} more: {}", places[0], shorten(&message, REASON)),
             }
         };
-        self.workloads.iter().flat_map(|workload| &of(workload).0).map(line).collect()
+        let mut messages: Vec<_> = self.workloads.iter().flat_map(|workload| &of(workload).0).collect();
+        messages.sort_by_key(|(_, places)| places[0] != PLACER);
+        messages.into_iter().map(line).collect()
     }
 }
 

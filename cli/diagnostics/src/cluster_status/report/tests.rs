@@ -62,3 +62,13 @@ fn pods_that_crash_alike_share_a_line_with_their_last_words() {
     let text = report(json!({}), &[pod("a"), pod("b")]).text(false);
     assert!(text.contains("a on n1 and 1 more: container operator: CrashLoopBackOff: error: no store\n"), "{text}");
 }
+
+/// Regression: the errors of agents had pushed the announcement of a loss off the screen.
+#[test]
+fn the_placers_error_is_shown_first() {
+    let mut workload = Workload::new("Deployment", &json!({}), &[], 1);
+    (0..SHOWN).for_each(|at| workload.errors.add("agent", format!("error {at}")));
+    workload.errors.add(PLACER, "the data is given up".to_owned());
+    let text = Report::new(vec![workload], None).text(false);
+    assert!(text.contains("causeway-store-placer: the data is given up"), "{text}");
+}
