@@ -73,7 +73,7 @@ pub async fn wait(cluster: &Cluster, how: &Wait) -> Result<(Report, bool)> {
 pub async fn read(cluster: &Cluster) -> Result<Report> {
     let config = cluster.config().await?;
     let pods = cluster.list(&format!("{}?{PART_OF}", cluster.path("pods"))).await?;
-    let nodes = cluster.list("/api/v1/nodes").await?.len();
+    let nodes = cluster.list("/api/v1/nodes").await?;
     let mut workloads = Vec::new();
     let mut needs_placer = false;
     for (kind, plural) in [("DaemonSet", "daemonsets"), ("Deployment", "deployments"), ("StatefulSet", "statefulsets")]
@@ -81,7 +81,7 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
         let objects =
             cluster.list(&format!("/apis/apps/v1/namespaces/{}/{plural}?{PART_OF}", cluster.namespace)).await?;
         needs_placer |= objects.iter().any(placer::is_needed_by);
-        workloads.extend(objects.iter().map(|object| Workload::new(kind, object, &pods, nodes)));
+        workloads.extend(objects.iter().map(|object| Workload::new(kind, object, &pods, nodes.len())));
     }
     let mut healthy = None;
     if let Some(agents) = workloads.iter_mut().find(|workload| workload.name == "causeway") {
@@ -91,7 +91,7 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
     placer::check_both_exist(&mut workloads, needs_placer);
     if let Some(store) = workloads.iter_mut().find(|workload| workload.name == "causeway-store") {
         if has_placer {
-            placer::ask(cluster, store).await?;
+            placer::ask(cluster, &nodes, store).await?;
         }
         if let Some(agent) = &healthy {
             ask_members(cluster, agent, store).await;

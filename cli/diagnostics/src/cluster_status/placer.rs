@@ -32,22 +32,32 @@ pub(super) fn check_both_exist(workloads: &mut [Workload], needs_placer: bool) {
 }
 
 /// Adds them to the store's report.
-pub(super) async fn ask(cluster: &Cluster, store: &mut Workload) -> Result<()> {
+pub(super) async fn ask(cluster: &Cluster, nodes: &[Value], store: &mut Workload) -> Result<()> {
     let record = cluster.get(&format!("{}/{RECORD}", cluster.path("configmaps"))).await?;
-    add_notes(record.as_ref(), store);
+    add_notes(record.as_ref(), nodes, store);
     Ok(())
 }
 
-fn add_notes(record: Option<&Value>, store: &mut Workload) {
+fn add_notes(record: Option<&Value>, nodes: &[Value], store: &mut Workload) {
     let Some(record) = record else {
         let problem = "this ConfigMap is missing, so no pod of the store can start: `helm upgrade` makes it again";
         return store.errors.add(RECORD, problem.to_owned());
     };
     let notes = &record["metadata"]["annotations"];
     let members = notes["causeway/members"].as_str().unwrap_or("{}");
-    if serde_json::from_str::<BTreeMap<String, serde_json::Map<String, Value>>>(members).is_err() {
-        let problem = "the annotation causeway/members is damaged, so no pod of the store can start: remove it";
-        store.errors.add(RECORD, problem.to_owned());
+    match serde_json::from_str::<BTreeMap<String, serde_json::Map<String, Value>>>(members) {
+        // Its pod stays ready until Kubernetes collects it, and the placer may have been on the same node.
+        Ok(members) => {
+            for name in members.keys().filter(|name| nodes.iter().all(|node| node["metadata"]["name"] != **name)) {
+                store
+                    .errors
+                    .add(STORE, format!("the Node {name} is deleted, and the placer has not removed its member yet"));
+            }
+        }
+        Err(_) => {
+            let problem = "the annotation causeway/members is damaged, so no pod of the store can start: remove it";
+            store.errors.add(RECORD, problem.to_owned());
+        }
     }
     if let Some(problem) = notes["causeway/problem"].as_str() {
         store.errors.add(PLACER, problem.to_owned());
@@ -70,7 +80,7 @@ mod tests {
         let mut store = Workload::new("Deployment", &json!({}), &[], 1);
         store.errors.0.clear();
         let record = annotations.map(|annotations| json!({"metadata": {"annotations": annotations}}));
-        add_notes(record.as_ref(), &mut store);
+        add_notes(record.as_ref(), &[json!({"metadata": {"name": "n1"}})], &mut store);
         store
     }
 
@@ -83,6 +93,13 @@ mod tests {
         for damaged in ["{", "[]", r#"{"n1": 1}"#] {
             assert!(error(Some(json!({"causeway/members": damaged}))).unwrap().contains("is damaged"), "{damaged}");
         }
+    }
+
+    /// Regression: the store was OK while its only member's machine was off.
+    #[test]
+    fn a_member_without_a_node_is_an_error() {
+        let store = report(Some(json!({"causeway/members": r#"{"n1": {}, "n2": {}}"#})));
+        assert_eq!(Vec::from_iter(store.errors.0.keys().map(|error| &error[..22])), ["the Node n2 is deleted"]);
     }
 
     /// Regression: without its placer, the store was OK.
