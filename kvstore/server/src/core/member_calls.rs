@@ -258,6 +258,9 @@ impl Core {
             Action::Promote if !(is_active(&id) && self.consensus.follower(id).is_some_and(is_in_sync)) => {
                 Some(Failure::LearnerNotReady)
             }
+            Action::Remove if self.options.strict_changes && self.is_needed_for_room(now, id) => {
+                Some(Failure::Unhealthy)
+            }
             Action::Promote | Action::Remove => (!keeps_quorum).then_some(Failure::Unhealthy),
             Action::Update | Action::Publish => None,
         };

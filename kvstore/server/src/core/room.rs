@@ -57,6 +57,13 @@ impl Core {
         }
     }
 
+    /// On the leader: whether the voters with room are a majority only with this one. The others may not even have their files.
+    pub(super) fn is_needed_for_room(&self, now: Instant, member: u64) -> bool {
+        let has_room = |id: &u64| (*id == self.state.member || self.is_active(now, *id)) && !self.is_member_full(*id);
+        let (leaving, others): (Vec<u64>, Vec<u64>) = self.state.members.voters().partition(|id| *id == member);
+        leaving.iter().any(has_room) && others.iter().filter(|id| has_room(id)).count() <= others.len() / 2
+    }
+
     /// Only the alarms of these are ended. Another one may be meant to stay, as that of `migrate --freeze` is.
     fn note_full_members(&mut self) {
         let is_awaited = self.proposals.has(self.space_alarm);

@@ -40,6 +40,23 @@ async fn members_whose_files_are_deleted_say_so_and_refuse_writes_without_a_majo
     }
 }
 
+/// Regression: the two with the data were removed, and the next start of the third found nothing.
+#[tokio::test(flavor = "multi_thread")]
+async fn no_removal_leaves_the_store_to_a_member_without_files() {
+    let cluster = Cluster::found(3, |_, _| {});
+    let ids = [cluster.id(0).await, cluster.id(1).await, cluster.id(2).await];
+    let mut client = cluster.client(2).await;
+    cluster.empty_disk(0);
+    cluster.empty_disk(1);
+    // The alarm shows that the leader knows of both.
+    eventually("writes are refused", async || client.put("k", "1", None).await.err().map(drop)).await;
+    let refusal = client.member_remove(ids[2]).await.unwrap_err();
+    assert!(refusal.to_string().contains("unhealthy cluster"), "{refusal}");
+    for id in &ids[..2] {
+        eventually("one without files is removed", async || client.member_remove(*id).await.ok()).await;
+    }
+}
+
 /// Regression: only the loss of all files showed, and the next start failed.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_member_whose_oldest_segment_is_deleted_says_so() {
