@@ -36,7 +36,9 @@ pub use auth_status::{AuthStatus, auth_status};
 pub use connect_error::ConnectError;
 pub use dial::dial;
 pub use handshake::fault as handshake_fault;
-pub use member_states::{LOST_FILES, MemberState, Progress, has_lost_files, member_states, names_as_corrupt};
+pub use member_states::{
+    LOST_FILES, MemberState, Progress, has_lost_files, lacks_room, member_states, names_as_corrupt,
+};
 pub use members::known_endpoints;
 pub use witness::{Statement, Witness};
 

@@ -47,8 +47,8 @@ pub use core::{
 pub use error::{Cause, Error, Operation};
 pub use etcd::{
     AuthStatus, ConnectError, Etcd, LOST_FILES, MemberState, Progress, Statement, Witness, auth_status,
-    client as etcd_client, dial, handshake_fault, has_lost_files, known_endpoints, member_client, member_states,
-    names_as_corrupt,
+    client as etcd_client, dial, handshake_fault, has_lost_files, known_endpoints, lacks_room, member_client,
+    member_states, names_as_corrupt,
 };
 pub use following::Following;
 pub use leases::{KEY_LEASE_TTL, LOCK_LEASE_TTL, Leases};

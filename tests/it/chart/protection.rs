@@ -127,14 +127,6 @@ fn only_members_get_the_keys_of_the_store() {
         }
         let volumes = objects.get("Deployment", "causeway-store")["spec"]["template"]["spec"]["volumes"].to_string();
         assert!(volumes.contains(r#"{"key":"revoked-users","path":"ca.revoked"}"#), "{volumes}");
-        // Regression: without a cluster to look at, the first pod went to a revoked node that had kept its label.
-        let objects = Objects::of("defaultsOf=0.4.0,store.users.revokedNodes={a}");
-        let affinity = &objects.get("Deployment", "causeway-store")["spec"]["template"]["spec"]["affinity"];
-        let elsewhere = json!({"matchFields": [{"key": "metadata.name", "operator": "NotIn", "values": ["a"]}]});
-        let allowed = json!({"key": "causeway/store-handing-over", "operator": "In", "values": ["true"]});
-        let terms = &affinity["nodeAffinity"]["requiredDuringSchedulingIgnoredDuringExecution"]["nodeSelectorTerms"];
-        assert_eq!(*terms, json!([elsewhere, {"matchExpressions": [allowed]}]));
-        assert!(affinity["podAntiAffinity"].is_object(), "{affinity}");
         assert!(holders(&Objects::of("defaultsOf=0.3.0")).contains(&"causeway-store-placer".into()));
         let error = Objects::try_of(&["--set", "defaultsOf=0.3.0,store.users.revokedNodes={a}"]).err().unwrap();
         assert!(error.to_string().contains("needs store.users.perNode=true"), "{error}");

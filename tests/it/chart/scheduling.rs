@@ -89,9 +89,11 @@ fn only_the_pods_of_every_node_and_of_members_run_on_a_revoked_one() {
         }
         let both = json!({"matchExpressions": [{"key": "own"}], "matchFields": elsewhere});
         assert_eq!(terms("Deployment", "causeway-operator"), [both.clone(), both]);
-        for (kind, name) in [("DaemonSet", "causeway"), ("Deployment", "causeway-store")] {
-            assert!(terms(kind, name).iter().all(|term| term["matchFields"].is_null()), "{name}");
-        }
+        assert!(terms("DaemonSet", "causeway").iter().all(|term| term["matchFields"].is_null()));
+        // Regression: without a cluster to look at, the store's first pod went to a revoked node that had kept its label.
+        let hands_over = json!({"key": "causeway/store-handing-over", "operator": "In", "values": ["true"]});
+        let of_store = [json!({"matchFields": elsewhere}), json!({"matchExpressions": [hands_over]})];
+        assert_eq!(terms("Deployment", "causeway-store"), of_store);
     });
 }
 

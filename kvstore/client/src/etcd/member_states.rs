@@ -156,6 +156,11 @@ pub fn has_lost_files(status: &etcd_client::StatusResponse) -> bool {
     status.errors().iter().any(|error| error.contains(LOST_FILES))
 }
 
+/// Whether the member that has answered cannot keep what it is sent.
+pub fn lacks_room(status: &etcd_client::StatusResponse) -> bool {
+    has_lost_files(status) || status.errors().iter().any(|error| error == FULL_DISK)
+}
+
 /// Whether the alarm CORRUPT is raised for this member.
 pub fn names_as_corrupt(status: &etcd_client::StatusResponse, member: u64) -> bool {
     let alarm = format!("memberID:{member} alarm:CORRUPT");

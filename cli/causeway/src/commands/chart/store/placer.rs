@@ -73,6 +73,8 @@ struct Memory {
     at_stake_since: Option<Instant>,
     /// When the store itself was last compared with the record.
     checked_at: Option<Instant>,
+    /// The last step has changed the members or found one ailing, so the next needs their answers too.
+    is_unsettled: bool,
     stalls: Stalls,
     witness: Option<Witness>,
     /// Why the witness could not look the last time.
@@ -128,8 +130,9 @@ impl Placer {
             unread => unread.insert(Witness::read(connection, namespace).await?),
         };
         let is_due = memory.checked_at.is_none_or(|at| runtime::now() - at > CHECK_INTERVAL);
-        let must_ask = is_due || memory.failing_since.is_some();
+        let must_ask = is_due || memory.failing_since.is_some() || memory.is_unsettled;
         let mut answers = if must_ask { self.ask(&memory.members, ASKING).await } else { Vec::new() };
+        let ailing = survey::ailing(&answers);
         let known = survey::judge(&memory.members, &answers);
         memory.stalls.update(runtime::now(), &known, memory.failing_since.is_none());
         let workload = Workload::read(connection, namespace).await?;
@@ -149,6 +152,7 @@ impl Placer {
             members: &known,
             nodes: &nodes,
             answering: &answering,
+            ailing: &ailing,
             limit,
             uses_workers: selector.use_workers,
             pinned_before: record.pinned_before.as_deref(),
@@ -165,6 +169,7 @@ impl Placer {
         memory.checked_at = if is_due { Some(runtime::now()) } else { memory.checked_at };
         memory.failing_since = next.is_err().then(|| memory.failing_since.unwrap_or_else(runtime::now));
         let members = next.as_ref().unwrap_or(&known);
+        memory.is_unsettled = *members != known || !ailing.is_empty();
         record.write_with(connection, members, plan.loss_by(members)).await?;
         if must_ask && next.is_ok() && members.values().any(|member| member.role.is_some()) {
             let looking = async {

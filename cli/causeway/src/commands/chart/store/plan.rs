@@ -22,6 +22,8 @@ pub(super) struct Plan<'a> {
     pub(super) nodes: &'a Nodes,
     /// What each member has that has just answered.
     pub(super) answering: &'a BTreeMap<String, Disk>,
+    /// Those that run, but cannot take writes.
+    pub(super) ailing: &'a BTreeSet<String>,
     /// The most members that there should be.
     pub(super) limit: usize,
     /// Workers may have members beside the control plane.
@@ -66,16 +68,27 @@ impl Plan<'_> {
         }
 
         // A voter is the worst only when there is no learner, so it stays until those who take its place can vote.
-        let worst =
-            self.members.iter().max_by_key(|(name, member)| (!member.is_voter(), self.rank(name, self.members)));
+        let is_unfit =
+            |name| allowed > self.limit && (self.ailing.contains(name) || !self.answering.contains_key(name));
+        let worst = self
+            .members
+            .iter()
+            .max_by_key(|(name, member)| (!member.is_voter(), is_unfit(*name), self.rank(name, self.members)));
         if let Some((name, member)) = worst
-            && (allowed > 0 || !member.is_voter())
+            && (!member.is_voter() || (allowed > 0 && self.can_spare(name)))
             && (allowed > self.limit || self.must_leave(&self.nodes[name]))
             && next.len() > 1
         {
             next.remove(name);
         }
         next
+    }
+
+    /// Whether the store takes writes and keeps them as well without this voter.
+    fn can_spare(&self, voter: &str) -> bool {
+        let others = self.members.iter().filter(|(name, member)| *name != voter && member.is_voter());
+        let (ailing, well): (Vec<_>, Vec<_>) = others.partition(|(name, _)| self.ailing.contains(*name));
+        ailing.is_empty() || well.len() > ailing.len() || (self.ailing.contains(voter) && !well.is_empty())
     }
 
     /// The one member of a new cluster, if somebody has restored a snapshot. It wins over the others, since that is its purpose.
@@ -165,8 +178,9 @@ impl Plan<'_> {
             |(name, member): (_, &Member)| Some((name, self.nodes.get(name).filter(|_| member.loss.is_none())?));
         let voters = self.members.iter().filter(|(_, member)| member.is_voter());
         let majority = voters.clone().count() / 2 + 1;
-        let present: Vec<(&String, &Node)> =
-            voters.filter_map(node_of).filter(|(_, it)| it.is_leaving || !it.is_down).collect();
+        let is_present =
+            |(name, node): &(&String, &Node)| node.is_leaving || !(node.is_down || self.ailing.contains(*name));
+        let present: Vec<(&String, &Node)> = voters.filter_map(node_of).filter(is_present).collect();
         let mut leaving: Vec<_> = present.iter().copied().filter(|(_, node)| node.is_leaving).collect();
         leaving.sort_by_key(|(_, node)| (!node.is_down, !node.lacks_pod));
         leaving.truncate(present.len().saturating_sub(majority));

@@ -1,6 +1,6 @@
 //! Asks each recorded member who it is, because the record cannot know what somebody has done to a disk.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures_util::future::join_all;
@@ -17,6 +17,10 @@ pub(super) struct Answer {
     revision: i64,
     /// It is the only member of its store.
     is_alone: bool,
+    /// A member whose disk hangs has none.
+    has_leader: bool,
+    /// Its disk is full, or has lost its files.
+    lacks_room: bool,
 }
 
 pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration) -> Vec<Answer> {
@@ -30,7 +34,8 @@ pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration
             let is_alone = has_leader && member.member_list().await.is_ok_and(|list| list.members().len() == 1);
             let header = status.header()?;
             let (cluster_id, member_id, revision) = (header.cluster_id(), header.member_id(), header.revision());
-            Some(Answer { node: node.clone(), cluster_id, member_id, revision, is_alone })
+            let lacks_room = kvstore::lacks_room(&status);
+            Some(Answer { node: node.clone(), cluster_id, member_id, revision, is_alone, has_leader, lacks_room })
         })
     });
     join_all(asking).await.into_iter().flatten().flatten().collect()
@@ -40,6 +45,13 @@ pub(super) async fn ask(client: &EtcdConfig, members: &Members, within: Duration
 pub(super) fn disks(answers: &[Answer]) -> BTreeMap<String, Disk> {
     let disk = |answer: &Answer| Disk { store_id: answer.cluster_id, revision: answer.revision, ..Disk::default() };
     answers.iter().map(|answer| (answer.node.clone(), disk(answer))).collect()
+}
+
+/// The nodes whose members run, but cannot take writes. Their pods may be ready.
+pub(super) fn ailing(answers: &[Answer]) -> BTreeSet<String> {
+    let has_leader = answers.iter().any(|answer| answer.has_leader);
+    let ailing = answers.iter().filter(|answer| answer.lacks_room || (has_leader && !answer.has_leader));
+    ailing.map(|answer| answer.node.clone()).collect()
 }
 
 /// The members, with a mark on each that belongs to another store than the rest.
@@ -81,6 +93,8 @@ mod tests {
             member_id,
             revision,
             is_alone: is_alone(cluster_id),
+            has_leader: true,
+            lacks_room: false,
         };
         let judged = judge(&members.collect(), &Vec::from_iter(answers.map(answer)));
         judged.values().map(|member| (member.snapshot, member.loss)).collect()

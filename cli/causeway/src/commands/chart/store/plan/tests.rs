@@ -78,6 +78,7 @@ fn with_plan<T>(limit: usize, nodes: &str, look: impl FnOnce(&Plan<'_>) -> T) ->
         members: &members,
         nodes: &all,
         answering: &disks,
+        ailing: &nodes.split(", ").filter(|it| it.contains("ailing")).map(|it| it[..1].to_owned()).collect(),
         limit,
         uses_workers,
         pinned_before,
@@ -467,5 +468,20 @@ fn a_member_returns_to_the_control_plane_when_that_has_room() {
         (3, "a voter control, b voter, c voter, d control", "abc"),
         (1, "a voter, b control", "ab+"),
         (1, "a voter down silent, b control", "a"),
+    ]);
+}
+
+/// Regression: with fewer members the store kept the one that had lost its files, and then began empty.
+#[test]
+fn no_member_leaves_the_data_to_those_that_cannot_keep_it() {
+    check(&[
+        (1, "a voter ailing #5, b voter #5, c voter #5", "bc"),
+        (1, "a voter, b voter #5, c voter #5", "bc"),
+        (1, "a voter ailing #5, b voter ailing #5, c voter #5", "ac"),
+        (1, "a voter ailing #5, b voter #5", "b"),
+        (1, "a voter ailing #5, b voter windows #5", "ab"),
+        (3, "a voter ailing #5, b voter windows #5, c voter #5", "abc"),
+        (3, "a voter ailing #5, b voter windows #5, c voter #5, d voter #5", "acd"),
+        (3, "a voter ailing, b voter drained, c voter, d", "abcd+"),
     ]);
 }
