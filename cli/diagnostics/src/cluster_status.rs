@@ -93,8 +93,11 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
         if has_placer {
             placer::ask(cluster, &nodes, store).await?;
         }
-        if let Some(agent) = &healthy {
-            ask_members(cluster, agent, store).await;
+        match &healthy {
+            Some(agent) => ask_members(cluster, agent, store).await,
+            None => {
+                store.warnings.add("causeway-store", "no agent is healthy, so none has asked its members".to_owned())
+            }
         }
         backups::ask(cluster, store).await?;
     }
