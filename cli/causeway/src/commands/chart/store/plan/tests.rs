@@ -482,6 +482,8 @@ fn no_member_leaves_the_data_to_those_that_cannot_keep_it() {
         (1, "a voter ailing #5, b voter windows #5", "ab"),
         (3, "a voter ailing #5, b voter windows #5, c voter #5", "abc"),
         (3, "a voter ailing #5, b voter windows #5, c voter #5, d voter #5", "acd"),
-        (3, "a voter ailing, b voter drained, c voter, d", "abcd+"),
+        (3, "a voter ailing #5, b voter cordoned #5", "ab"),
     ]);
+    let (members, labelled) = step(3, "a voter ailing, b voter drained, c voter, d");
+    assert_eq!([members, labelled], ["abc"; 2], "the pod of b must return");
 }
