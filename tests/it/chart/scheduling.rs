@@ -55,6 +55,7 @@ fn an_evictable_store_tolerates_only_what_its_placer_does() {
         assert_eq!(affinity["nodeSelectorTerms"][1]["matchExpressions"][0]["key"], "kubernetes.io/os");
         assert!(pod["spec"]["nodeSelector"]["causeway/store"].is_null());
         assert!(pod["spec"]["schedulerName"] == "causeway-store-placer" && args.contains("--schedule"));
+        assert!(args.contains("--ask-for-node"), "{args}");
         // Regression: a taint that evicted the only member ended it before its successor had the data.
         let hand_over = objects.container("store")["lifecycle"]["preStop"].to_string();
         for words in [args, hand_over] {
@@ -89,11 +90,15 @@ fn only_the_pods_of_every_node_and_of_members_run_on_a_revoked_one() {
         }
         let both = json!({"matchExpressions": [{"key": "own"}], "matchFields": elsewhere});
         assert_eq!(terms("Deployment", "causeway-operator"), [both.clone(), both]);
-        assert!(terms("DaemonSet", "causeway").iter().all(|term| term["matchFields"].is_null()));
+        for (kind, name) in [("DaemonSet", "causeway"), ("Deployment", "causeway-store")] {
+            assert!(terms(kind, name).iter().all(|term| term["matchFields"].is_null()), "{name}");
+        }
         // Regression: without a cluster to look at, the store's first pod went to a revoked node that had kept its label.
-        let hands_over = json!({"key": "causeway/store-handing-over", "operator": "In", "values": ["true"]});
-        let of_store = [json!({"matchFields": elsewhere}), json!({"matchExpressions": [hands_over]})];
-        assert_eq!(terms("Deployment", "causeway-store"), of_store);
+        let pod = |name| &objects.get("Deployment", name)["spec"]["template"]["spec"];
+        assert_eq!(pod("causeway-store")["schedulerName"], "causeway-store-placer");
+        let args = pod("causeway-store-placer")["containers"][0]["args"].to_string();
+        assert!(args.contains("--schedule") && !args.contains("--ask-for-node"), "{args}");
+        assert!(objects.get("Role", "causeway-store-placer").to_string().contains("pods/binding"));
     });
 }
 

@@ -3,6 +3,12 @@
 {{/* Whether our own store tells its clients its members' addresses, in the ConfigMap causeway-store-address. */}}
 {{- define "causeway.storeAnnounces" }}{{ if not (or .Values.etcd.enabled .Values.store.address) }}true{{ end }}{{ end }}
 
+{{/* Whether the placer binds the store's pods. Without a cluster, the chart cannot see a label that a revoked node has kept. */}}
+{{- define "causeway.placerSchedules" }}
+{{- $mayMissLabel := and .Values.store.users.revokedNodes (include "causeway.isOffline" .) }}
+{{- if and (include "causeway.storeAnnounces" .) (or .Values.store.evictable $mayMissLabel) }}true{{ end }}
+{{- end }}
+
 {{/* The node that the running release keeps its store on, if it names one. */}}
 {{- define "causeway.storePinnedTo" }}
 {{- lookup "apps/v1" "Deployment" .Release.Namespace "causeway-store" | dig "spec" "template" "spec" "nodeName" "" }}

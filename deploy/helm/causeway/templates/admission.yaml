@@ -73,7 +73,7 @@ spec: {policyName: {{ .name }}, validationActions: [Deny]}
 {{- if include "causeway.storeAnnounces" . }}
   {{- $onlyLabels := list
     (include "causeway.isSameBut" (list "metadata" (list "managedFields" "labels")))
-    (include "causeway.isSameBut" (list "metadata.labels" (list "causeway/store" "causeway/store-learner" "causeway/store-handing-over")))
+    (include "causeway.isSameBut" (list "metadata.labels" (list "causeway/store" "causeway/store-learner")))
     $sameSpec
   }}
   {{- $rules := list (list (join " && " $onlyLabels) "the placer may only change the labels of the store") }}

@@ -115,7 +115,7 @@ rules:
   - {apiGroups: [apps], resources: [deployments/scale], resourceNames: [causeway-store], verbs: [get, patch]}
   - {apiGroups: [""], resources: [pods], verbs: [list]}
   - {apiGroups: [""], resources: [pods/eviction], verbs: [create]}
-  {{- if .Values.store.evictable }}
+  {{- if include "causeway.placerSchedules" . }}
   - {apiGroups: [""], resources: [pods/binding], verbs: [create]}
   - {apiGroups: [""], resources: [pods/status], verbs: [patch]}
   {{- end }}
@@ -156,6 +156,9 @@ spec:
             {{- end }}
             {{- if .Values.store.evictable }}
             - --only-harmless-taints
+            - --ask-for-node
+            {{- end }}
+            {{- if include "causeway.placerSchedules" . }}
             - --schedule
             {{- end }}
             {{- range .Values.store.users.revokedNodes }}

@@ -76,18 +76,12 @@ spec:
         {{- $_ := set $place.affinity "nodeAffinity" (dict "requiredDuringSchedulingIgnoredDuringExecution" $terms) }}
         {{- $_ := set $place "nodeSelector" dict }}
         {{- $_ := set $place "tolerations" $tolerations }}
-      # The placer binds the pods. Affinity, tolerations and spread tell autoscalers where a member could go.
-      schedulerName: causeway-store-placer
+      # Affinity, tolerations and spread tell autoscalers where a member could go.
       topologySpreadConstraints:
         - {topologyKey: topology.kubernetes.io/zone, maxSkew: 1, whenUnsatisfiable: ScheduleAnyway, labelSelector: {matchLabels: {k8s-app: causeway-store}}}
       {{- end }}
-      {{- /* Without a cluster the chart cannot see a label that a revoked node has kept. The price is a rollout with each revocation. */}}
-      {{- if and $announces $store.users.revokedNodes (include "causeway.isOffline" .) }}
-        {{- $affinity := include "causeway.affinityAvoiding" (list $place.affinity $store.users.revokedNodes) | fromJson }}
-        {{- $required := $affinity.nodeAffinity.requiredDuringSchedulingIgnoredDuringExecution }}
-        {{- $handsOver := list (dict "key" "causeway/store-handing-over" "operator" "In" "values" (list "true")) }}
-        {{- $_ := set $required "nodeSelectorTerms" (append $required.nodeSelectorTerms (dict "matchExpressions" $handsOver)) }}
-        {{- $_ := set $place "affinity" $affinity }}
+      {{- if include "causeway.placerSchedules" . }}
+      schedulerName: causeway-store-placer
       {{- end }}
       {{- include "causeway.scheduling" (list . $place "system-node-critical") | nindent 6 }}
       {{- if $announces }}

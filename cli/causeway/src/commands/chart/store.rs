@@ -32,7 +32,7 @@ mod workload;
 
 pub(crate) use back_up::BackUp;
 pub(crate) use hand_over::HandOver;
-pub(crate) use node::{HANDING_OVER, LABEL, LEARNER};
+pub(crate) use node::{LABEL, LEARNER};
 pub(crate) use placer::Placer;
 pub(crate) use restore::Restore;
 pub(crate) use serve::Serve;

@@ -12,7 +12,7 @@ use cli_support::output::print;
 use k8s::{ApiServerOptions, Connection};
 use serde_json::json;
 
-use super::store::{HANDING_OVER, LABEL, LEARNER};
+use super::store::{LABEL, LEARNER};
 
 const POLL: Duration = Duration::from_secs(1);
 /// Longest wait for the nodes. Helm waits five minutes for a hook.
@@ -114,10 +114,7 @@ pub(super) async fn remove_traces(connection: &Connection, namespace: &str) -> R
     let labelled = connection.get(&format!("/api/v1/nodes?labelSelector={LABEL}")).await?.unwrap_or_default();
     for name in items(&labelled["items"]).filter_map(|node| node["metadata"]["name"].as_str()) {
         connection
-            .patch(
-                &format!("/api/v1/nodes/{name}"),
-                &json!({"metadata": {"labels": {LABEL: null, LEARNER: null, HANDING_OVER: null}}}),
-            )
+            .patch(&format!("/api/v1/nodes/{name}"), &json!({"metadata": {"labels": {LABEL: null, LEARNER: null}}}))
             .await?;
     }
     connection.delete(&format!("/apis/coordination.k8s.io/v1/namespaces/{namespace}/leases/causeway-operator")).await?;

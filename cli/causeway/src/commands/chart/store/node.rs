@@ -10,8 +10,6 @@ use serde_json::Value;
 pub(crate) const LABEL: &str = "causeway/store";
 /// Beside that, on the node of a member that may not have the data yet. It outlives the record.
 pub(crate) const LEARNER: &str = "causeway/store-learner";
-/// Beside that, on a revoked node whose member still needs a pod. The other label may be left from before an uninstall.
-pub(crate) const HANDING_OVER: &str = "causeway/store-handing-over";
 pub(super) const CONTROL_PLANE: &str = "node-role.kubernetes.io/control-plane";
 pub(super) const ZONE: &str = "topology.kubernetes.io/zone";
 /// Autoscalers do not cordon a node that they remove, but give it one of these taints.
@@ -43,7 +41,6 @@ pub(super) struct Node {
     pub(super) refuses_pod: bool,
     /// It is excluded, and must not get the store's keys.
     pub(super) is_revoked: bool,
-    pub(super) is_handing_over: bool,
 }
 
 /// Which Nodes may have a member
@@ -85,7 +82,6 @@ impl Node {
         is_being_removed: true,
         refuses_pod: false,
         is_revoked: false,
-        is_handing_over: false,
     };
 
     pub(super) fn of(object: &Value, selector: &Selector, has_pod: bool) -> Self {
@@ -118,7 +114,6 @@ impl Node {
             is_being_removed: is_being_removed(object),
             refuses_pod: selector.only_harmless_taints && taints.iter().any(|taint| taint["effect"] == "NoExecute"),
             is_revoked,
-            is_handing_over: labels[HANDING_OVER] == "true",
         }
     }
 

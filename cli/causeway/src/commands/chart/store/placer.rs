@@ -53,9 +53,12 @@ pub(crate) struct Placer {
     /// Port on which members reach each other
     #[arg(long, default_value_t = 12380)]
     peer_port: u16,
-    /// Bind the store's pods that name the placer as their scheduler, and keep one waiting while a lost voter has no node
+    /// Bind the store's pods that name the placer as their scheduler
     #[arg(long, conflicts_with = "once")]
     schedule: bool,
+    /// Keep one of them waiting while a lost voter has no node
+    #[arg(long, requires = "schedule")]
+    ask_for_node: bool,
     /// Take one step, and end
     #[arg(long)]
     once: bool,
@@ -97,7 +100,8 @@ impl Placer {
             process.tasks.spawn("certificate", request_certificate(connection.clone(), dir, client_dir, certified));
         }
         if self.schedule {
-            let scheduler = Scheduler::new(connection.clone(), self.record.namespace.clone(), self.selector.clone());
+            let Object { namespace, name, .. } = &self.record;
+            let scheduler = Scheduler::new(connection.clone(), namespace.clone(), name.clone(), self.selector.clone());
             process.tasks.spawn("store-scheduler", schedule(scheduler));
         }
         process.tasks.spawn("store-placer", async move {
@@ -180,7 +184,7 @@ impl Placer {
         }
         let plan = Plan { members, ..plan };
         if !members.is_empty() {
-            workload.update(members, &existing, &plan.labelled(), self.schedule && plan.lacks_voter()).await?;
+            workload.update(members, &existing, &plan.labelled(), self.ask_for_node && plan.lacks_voter()).await?;
         }
         let missing = selector.only_node.as_ref().filter(|name| !existing.contains_key(*name));
         let missing = missing.map(|name| format!("store.nodeName is {name}, and there is no such Node"));

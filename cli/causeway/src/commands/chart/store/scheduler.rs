@@ -1,7 +1,7 @@
-//! Binds the pods of an evictable store to the nodes of its members.
+//! Binds the store's pods to the nodes of its members, where Kubernetes' scheduler cannot be told which those are.
 //!
-//! An autoscaler removes a node only if its pods fit another one, which may not exist yet. So these pods fit every node that could
-//! get a member. Kubernetes' scheduler would take that at its word, and bring the store's keys to nodes without a member.
+//! An autoscaler removes a node only if its pods fit another one, which may not exist yet. So the pods of an evictable store fit every
+//! node that could get a member. And a revoked node may have kept the label of members from before an uninstall. Either would get the keys.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -11,6 +11,7 @@ use k8s::Connection;
 use serde_json::{Value, json};
 
 use super::node::{self, LABEL, Node, Nodes, Selector};
+use super::record::{Members, Record};
 use super::workload;
 
 /// The `schedulerName` of such pods.
@@ -23,6 +24,7 @@ const BEFORE_ASKING: Duration = Duration::from_secs(5);
 pub(super) struct Scheduler {
     connection: Connection,
     namespace: String,
+    record_name: String,
     selector: Selector,
     /// When each node last got a pod.
     bound_at: BTreeMap<String, Instant>,
@@ -38,8 +40,8 @@ enum Decision<'a> {
 }
 
 impl Scheduler {
-    pub(super) fn new(connection: Connection, namespace: String, selector: Selector) -> Self {
-        Self { connection, namespace, selector, bound_at: BTreeMap::new(), lacks_node_since: None }
+    pub(super) fn new(connection: Connection, namespace: String, record_name: String, selector: Selector) -> Self {
+        Self { connection, namespace, record_name, selector, bound_at: BTreeMap::new(), lacks_node_since: None }
     }
 
     pub(super) async fn step(&mut self) -> Result<()> {
@@ -53,6 +55,8 @@ impl Scheduler {
         }
         let labelled = format!("labelSelector={LABEL}%3Dtrue");
         let nodes = node::list(&self.connection, &labelled, &self.selector, |_| false).await?;
+        let record = Record::read(&self.connection, &self.namespace, &self.record_name).await?;
+        let nodes = with_keys_allowed(nodes, &record.members);
         self.bound_at.retain(|_, at| runtime::now() - *at < AFTER_FAILURE);
         let decisions = decide(&pods, &nodes, |node| self.bound_at.contains_key(node));
         let lacks_node = decisions.contains(&Decision::NoNode);
@@ -95,13 +99,19 @@ impl Scheduler {
     }
 }
 
+/// A revoked node gets a pod only while its member has to hand its data over.
+fn with_keys_allowed(mut nodes: Nodes, members: &Members) -> Nodes {
+    nodes.retain(|name, node| !node.is_revoked || members.contains_key(name));
+    nodes
+}
+
 /// A decision for each pod that waits. `nodes` are those with the label.
 fn decide<'a>(pods: &[Value], nodes: &'a Nodes, is_just_bound: impl Fn(&str) -> bool) -> Vec<Decision<'a>> {
     let has_successor = nodes.values().any(|node| node.has_learner);
     let place = |(name, node): (&'a String, &Node)| {
         let on_node = pods.iter().filter(|pod| pod["spec"]["nodeName"] == **name);
         let (ended, running): (Vec<_>, Vec<_>) = on_node.partition(|pod| has_ended(pod));
-        if running.iter().any(|pod| !is_deleted(pod)) || (node.is_revoked && !node.is_handing_over) {
+        if running.iter().any(|pod| !is_deleted(pod)) {
             return None;
         }
         // Other taints decide only where new members go: one that keeps its label is needed, if only to hand its data over.
@@ -142,8 +152,19 @@ fn name_of(pod: &Value) -> &str {
 
 #[cfg(test)]
 mod tests {
+    use super::super::record::Member;
     use super::Decision::{Bind, NoNode, Wait};
     use super::*;
+
+    /// Regression: a label from before an uninstall brought the new keys to a revoked node.
+    #[test]
+    fn a_revoked_node_needs_a_member_to_get_a_pod() {
+        let revoked = Node { is_revoked: true, ..Node::DELETED };
+        let nodes = [("former", revoked.clone()), ("leaving", revoked), ("other", Node::DELETED)];
+        let nodes = nodes.map(|(name, node)| (name.to_owned(), node)).into();
+        let members = [("leaving".to_owned(), Member::default())].into();
+        assert_eq!(Vec::from_iter(with_keys_allowed(nodes, &members).into_keys()), ["leaving", "other"]);
+    }
 
     #[test]
     fn a_pod_goes_only_to_a_members_node_that_has_none() {
@@ -173,11 +194,6 @@ mod tests {
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), NoNode]);
         nodes.insert("up".to_owned(), Node { has_learner: true, ..plain.clone() });
         assert_eq!(decide(&pods, &nodes, |_| false), [Bind("up"), Wait]);
-        for (is_handing_over, wanted) in [(false, NoNode), (true, Bind("revoked"))] {
-            let nodes =
-                Nodes::from([("revoked".to_owned(), Node { is_revoked: true, is_handing_over, ..plain.clone() })]);
-            assert_eq!(decide(&pods[2..3], &nodes, |_| false), [wanted]);
-        }
         // Regression: the only member got no pod on a node with a taint, so it could not hand its data over.
         let nodes = Nodes::from([("kept".to_owned(), Node { is_tainted: true, ..plain })]);
         assert_eq!(decide(&pods[2..3], &nodes, |_| false), [Bind("kept")]);

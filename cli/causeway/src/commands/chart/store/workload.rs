@@ -8,7 +8,7 @@ use anyhow::{Context, Result};
 use k8s::Connection;
 use serde_json::{Value, json};
 
-use super::node::{HANDING_OVER, LABEL, LEARNER, Nodes};
+use super::node::{LABEL, LEARNER, Nodes};
 use super::record::Members;
 
 const NAME: &str = "causeway-store";
@@ -48,16 +48,10 @@ impl<'a> Workload<'a> {
             let gets_store = labelled.contains(name);
             let is_learner =
                 gets_store && members.get(name).is_some_and(|member| !member.is_voter() && member.loss.is_none());
-            let is_handing_over = gets_store && node.is_revoked;
-            if (gets_store, is_learner, is_handing_over) == (!node.lacks_label, node.has_learner, node.is_handing_over)
-            {
+            if gets_store != node.lacks_label && is_learner == node.has_learner {
                 continue;
             }
-            let labels = json!({
-                LABEL: gets_store.then_some("true"),
-                LEARNER: is_learner.then_some("true"),
-                HANDING_OVER: is_handing_over.then_some("true"),
-            });
+            let labels = json!({LABEL: gets_store.then_some("true"), LEARNER: is_learner.then_some("true")});
             let patch = json!({"metadata": {"labels": labels}});
             connection
                 .patch(&format!("/api/v1/nodes/{name}"), &patch)
