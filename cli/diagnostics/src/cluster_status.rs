@@ -84,8 +84,10 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
         workloads.extend(objects.iter().map(|object| Workload::new(kind, object, &pods, nodes.len())));
     }
     let mut healthy = None;
+    let mut have_agents_failed = false;
     if let Some(agents) = workloads.iter_mut().find(|workload| workload.name == "causeway") {
         healthy = ask_agents(cluster, &pods, agents).await;
+        have_agents_failed = !agents.errors.0.is_empty();
     }
     let has_placer = workloads.iter().any(|workload| workload.name == "causeway-store-placer");
     placer::check_both_exist(&mut workloads, needs_placer);
@@ -93,11 +95,10 @@ pub async fn read(cluster: &Cluster) -> Result<Report> {
         if has_placer {
             placer::ask(cluster, &nodes, store).await?;
         }
-        match &healthy {
-            Some(agent) => ask_members(cluster, agent, store).await,
-            None => {
-                store.warnings.add("causeway-store", "no agent is healthy, so none has asked its members".to_owned())
-            }
+        if let Some(agent) = &healthy {
+            ask_members(cluster, agent, store).await;
+        } else if have_agents_failed {
+            store.warnings.add("causeway-store", "no agent is healthy, so none has asked its members".to_owned());
         }
         backups::ask(cluster, store).await?;
     }
